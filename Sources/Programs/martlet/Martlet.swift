@@ -24,7 +24,7 @@ struct Martlet: AsyncParsableCommand {
                 name: "Keys and values",
                 subcommands: [
                     PutCommand.self, GetCommand.self, DelCommand.self, TxnCommand.self, WatchCommand.self,
-                    LeaseCommand.self, CompactionCommand.self,
+                    HistoryCommand.self, LeaseCommand.self, CompactionCommand.self,
                 ]),
             CommandGroup(
                 name: "Coordination", subcommands: [LockCommand.self, ElectCommand.self, ServiceCommand.self]),

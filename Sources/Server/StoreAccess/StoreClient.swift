@@ -149,7 +149,7 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
         case .everything: break
         case .ownWork:
             if shared.authorization.revision != 0 { LoggedCommand.note(judgedBy: LoggedCommand.ownWork, in: &payload) }
-        case .rights(let rights): LoggedCommand.note(judgedBy: rights.revision, in: &payload)
+        case .rights(let rights): LoggedCommand.note(judgedBy: rights.revision, for: rights.user, in: &payload)
         case .nobody(let error): return answer.fail(.refused(error))
         }
         schedule()

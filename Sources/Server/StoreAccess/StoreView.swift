@@ -107,6 +107,16 @@ package struct StoreView: Sendable {
         }
     }
 
+    /// Passes the changes of a key to `body`, the newest first, until `body` returns false.
+    package func forEachVersion(of key: [UInt8], upTo last: Revision, _ body: (KeyVersion) -> Bool) throws(StoreError) {
+        try require { $0.mayRead(key) }
+        do throws(StateError) {
+            try state.forEachVersion(of: key, upTo: last, body)
+        } catch {
+            throw failure(.state(error))
+        }
+    }
+
     /// A transaction that only reads.
     package func evaluate(_ transaction: Transaction) throws(StoreError) -> TransactionAnswer {
         try require { $0.allow(transaction) }

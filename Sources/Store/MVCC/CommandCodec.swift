@@ -42,9 +42,10 @@ package enum CommandCodec {
     // MARK: Encoding
 
     /// Encodes a put in one allocation, with `prefixBytes` zero bytes before it that the caller can fill.
+    /// - Parameter spareBytes: capacity for what the caller appends.
     package static func encodePut(
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, lease: LeaseID = .none, flags: PutFlags = [],
-        prefixBytes: Int = 0
+        prefixBytes: Int = 0, spareBytes: Int = 0
     ) -> [UInt8] {
         var flags = flags.subtracting(.hasLease)
         if lease != .none { flags.insert(.hasLease) }
@@ -53,7 +54,7 @@ package enum CommandCodec {
             prefixBytes + 3 + (lease == .none ? 0 : varintLength(leaseBits)) + varintLength(UInt64(key.count))
             + key.count
             + varintLength(UInt64(value.count)) + value.count
-        return unsafe Array(unsafeUninitializedCapacity: count) { buffer, initialized in
+        return unsafe Array(unsafeUninitializedCapacity: count + spareBytes) { buffer, initialized in
             let base = UnsafeMutableRawPointer(buffer.baseAddress!)
             unsafe base.initializeMemory(as: UInt8.self, repeating: 0, count: prefixBytes)
             var place = unsafe base + prefixBytes

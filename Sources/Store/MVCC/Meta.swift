@@ -76,9 +76,9 @@ struct StateRow: Equatable {
 
     static let rowKey: [UInt8] = [0]
     /// The format version of all tables of the state. Increase it if older versions could not read them.
-    static let formatVersion: UInt8 = 3
-    /// How many numbers a row of each version has. Version 1 had no leases, and version 2 no running hash.
-    private static let numbersOfVersions: [UInt8: Int] = [1: 5, 2: 6, 3: 8]
+    static let formatVersion: UInt8 = 4
+    /// How many numbers a row of each version has. Version 1 had no leases, 2 no running hash, 3 no authors.
+    private static let numbersOfVersions: [UInt8: Int] = [1: 5, 2: 6, 3: 8, 4: 8]
 
     func encode() -> [UInt8] {
         var writer = ByteWriter(reservingCapacity: 1 + 8 * 8 + 4)

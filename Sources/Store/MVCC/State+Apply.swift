@@ -259,7 +259,7 @@ extension State {
         storeRecord: (_ row: UnsafeRawBufferPointer, _ place: UnsafeMutableRawPointer) -> Void
     ) {
         let rowCount = unsafe VersionKey.prefixCount(key) + VersionKey.changeBytes
-        let entryCount = unsafe RevisionRow.valueCount(key)
+        let entryCount = unsafe RevisionRow.valueCount(key, by: author)
         let count = rowCount + recordCount + RevisionRow.keyBytes + entryCount
         noteWritten(bytes: count)
         unsafe withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { buffer in
@@ -274,7 +274,7 @@ extension State {
                 .versions, key: row, value: UnsafeRawBufferPointer(start: base + rowCount, count: recordCount))
             let entry = unsafe base + rowCount + recordCount
             unsafe RevisionRow.storeKey(revision, number, at: entry)
-            unsafe RevisionRow.storeValue(kind, key, at: entry + RevisionRow.keyBytes)
+            unsafe RevisionRow.storeValue(kind, key, by: author, at: entry + RevisionRow.keyBytes)
             unsafe store.put(
                 .revisions, key: UnsafeRawBufferPointer(start: entry, count: RevisionRow.keyBytes),
                 value: UnsafeRawBufferPointer(start: entry + RevisionRow.keyBytes, count: entryCount))

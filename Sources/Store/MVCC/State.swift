@@ -19,6 +19,8 @@ package struct State: Sendable {
     package internal(set) var alarms = AlarmDirectory()
     /// Nil where there never was a user or a role.
     package internal(set) var authorization: Authorization?
+    /// Who makes the changes of the current command.
+    var author = Author.nobody
     /// False if no key has a note (``KeyRange/notesPrefix``). Then deletions need not look for notes.
     var mayHaveNotes = false
     /// The approximate size in an engine of all versions that were written since this state was opened.

@@ -104,11 +104,14 @@ enum VersionKey {
     }
 }
 
-/// The rows of the table `revisions`: a change in big-endian order, then its kind and key.
+/// The rows of the table `revisions`: a change in big-endian order, then its kind, its author and its key.
 ///
-///     revision (8, big-endian) · number (4, big-endian)  ->  kind (1) · user key
+///     revision (8, big-endian) · number (4, big-endian)  ->  kind (1) · author · user key
+///
+/// There is an author (``Author``) only if the kind's highest bit is set.
 enum RevisionRow {
     static let keyBytes = 12
+    private static let hasAuthor: UInt8 = 0x80
 
     static func storeKey(_ revision: Int64, _ number: UInt32, at place: UnsafeMutableRawPointer) {
         unsafe place.storeBytes(of: UInt64(bitPattern: revision).bigEndian, as: UInt64.self)
@@ -129,11 +132,16 @@ enum RevisionRow {
         }
     }
 
-    static func valueCount(_ key: UnsafeRawBufferPointer) -> Int { 1 + key.count }
+    static func valueCount(_ key: UnsafeRawBufferPointer, by author: Author = .nobody) -> Int {
+        1 + author.encoded.count + key.count
+    }
 
-    static func storeValue(_ kind: Change.Kind, _ key: UnsafeRawBufferPointer, at place: UnsafeMutableRawPointer) {
-        unsafe place.storeBytes(of: kind.rawValue, as: UInt8.self)
-        _ = unsafe store(key, at: place + 1)
+    static func storeValue(
+        _ kind: Change.Kind, _ key: UnsafeRawBufferPointer, by author: Author = .nobody,
+        at place: UnsafeMutableRawPointer
+    ) {
+        unsafe place.storeBytes(of: kind.rawValue | (author.encoded.isEmpty ? 0 : hasAuthor), as: UInt8.self)
+        _ = unsafe store(key, at: author.encoded.withUnsafeBytes { unsafe store($0, at: place + 1) })
     }
 
     static func change(_ row: UnsafeRawBufferPointer) throws(StateError) -> ChangeID {
@@ -148,10 +156,21 @@ enum RevisionRow {
     static func content(
         _ value: UnsafeRawBufferPointer
     ) throws(StateError) -> (kind: Change.Kind, key: UnsafeRawBufferPointer) {
-        guard value.count >= 1, let kind = unsafe Change.Kind(rawValue: value[0]) else {
+        let start = unsafe keyOffset(value)
+        guard value.count >= start, let kind = unsafe Change.Kind(rawValue: value[0] & ~hasAuthor) else {
             throw .corrupt(unsafe "revisions: a row's value is none: \(hex(value))")
         }
-        return unsafe (kind, UnsafeRawBufferPointer(rebasing: value[1...]))
+        return unsafe (kind, UnsafeRawBufferPointer(rebasing: value[start...]))
+    }
+
+    static func author(_ value: UnsafeRawBufferPointer) throws(StateError) -> Author {
+        let key = try unsafe content(value).key
+        return try unsafe Author(decoding: Array(value.dropFirst().dropLast(key.count)))
+    }
+
+    private static func keyOffset(_ value: UnsafeRawBufferPointer) -> Int {
+        guard let kind = unsafe value.first, kind & hasAuthor != 0 else { return 1 }
+        return unsafe 1 + Author.overheadBytes + (value.count > 1 ? Int(value[1]) : 0)
     }
 }
 

@@ -140,6 +140,7 @@ package final class KeyValueMachine: NodeMachine {
             try state.noteApplied(LogPosition(place))
             return .judgementOutdated(isAwaited ? Array(command) : [])
         }
+        state.attributeChanges(to: logged.author)
         let body = logged.record
         switch logged.kind {
         case .keyValue:

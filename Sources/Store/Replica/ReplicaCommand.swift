@@ -17,7 +17,9 @@ package enum CommandKind: UInt8, Sendable {
 
 /// A command as it stands in the log.
 ///
-///     kind (1) · record · where the kind's highest bit is set: revision of users and roles (8, little-endian)
+///     kind (1) · record · author · its length (1) · revision of users and roles (8, little-endian)
+///
+/// The last three are there only if the kind's highest bit is set.
 ///
 /// Who may do what is judged where a request comes in. By the time the command is applied, users and roles may be
 /// others: then it has no effect, and is judged again (decision 0033).
@@ -26,6 +28,8 @@ package struct LoggedCommand {
     package let record: UnsafeRawBufferPointer
     /// The `Authorization.revision` that it was judged by; nil: users did not count then.
     package let judgedBy: UInt64?
+    /// The name of the user who asked for it; empty if there is none.
+    let author: UnsafeRawBufferPointer
 
     /// Stands for a member's own work, which needs nobody's permission.
     package static let ownWork = UInt64.max
@@ -37,17 +41,30 @@ package struct LoggedCommand {
         self.kind = kind
         guard first & Self.isJudged != 0 else {
             (record, judgedBy) = (UnsafeRawBufferPointer(rebasing: command[1...]), nil)
+            author = UnsafeRawBufferPointer(start: nil, count: 0)
             return
         }
         let end = command.count - Self.revisionBytes
-        guard end >= 1 else { return nil }
-        record = UnsafeRawBufferPointer(rebasing: command[1..<end])
+        guard end >= 2 else { return nil }
+        let recordEnd = end - 1 - Int(command[end - 1])
+        guard recordEnd >= 1 else { return nil }
+        record = UnsafeRawBufferPointer(rebasing: command[1..<recordEnd])
+        author = UnsafeRawBufferPointer(rebasing: command[recordEnd..<(end - 1)])
         judgedBy = UInt64(littleEndian: command.loadUnaligned(fromByteOffset: end, as: UInt64.self))
     }
 
-    /// Adds to a payload that is to be proposed by which users and roles it was judged.
-    package static func note(judgedBy revision: UInt64, in payload: inout [UInt8]) {
+    /// The most that ``note(judgedBy:for:in:)`` adds for this user.
+    package static func noteBytes(for user: Authorization.UserName) -> Int { user.count + 1 + revisionBytes }
+
+    /// Adds to a payload by which users and roles it was judged, and for whom.
+    package static func note(
+        judgedBy revision: UInt64, for user: Authorization.UserName = [], in payload: inout [UInt8]
+    ) {
+        let count = min(user.count, Author.nameBytesMax)
+        payload.reserveCapacity(payload.count + noteBytes(for: user))
         payload[ProposalID.encodedBytes] |= isJudged
+        payload.append(contentsOf: user[..<count])
+        payload.append(UInt8(count))
         withUnsafeBytes(of: revision.littleEndian) { payload.append(contentsOf: $0) }
     }
 

@@ -1,6 +1,5 @@
 import ArgumentParser
 import Foundation
-import HTTPClient
 import MartletClient
 
 struct MemberStatusCommand: AsyncParsableCommand {
@@ -30,26 +29,9 @@ struct MemberStatusCommand: AsyncParsableCommand {
 
     func run() async throws {
         let format = try global.format(noneOf: [.fields, .protobuf])
-        let client = try global.client()
-        let endpoints = client.endpoints
-        let authorization = try await client.authorization()
-        var answer: (endpoint: Endpoint, HTTPClient.Answer)?
-        for endpoint in endpoints where answer == nil {
-            answer = await endpoint.ask(
-                "/admin/members", authorization: authorization, timeout: try global.timeout(),
-                by: client.options.security
-            ).map { (endpoint, $0) }
-        }
-        guard let (endpoint, page) = answer else {
-            throw CommandFailure.failed(
-                "none of \(endpoints.map(\.text).joined(separator: ", ")) answers; name others with --endpoints")
-        }
-        guard page.status == 200, let report = try? JSONDecoder().decode(Report.self, from: Data(page.body)) else {
-            throw CommandFailure.failed(
-                "\(endpoint) is no member of Martlet (HTTP status \(page.status)); at etcd: martlet endpoint status "
-                    + "--cluster")
-        }
-        if format == .json { return Output.write(page.body) }
+        let (report, json) = try await global.get(
+            Report.self, from: "/admin/members", by: global.client(), atEtcd: "martlet endpoint status --cluster")
+        if format == .json { return Output.write(json) }
         var table = TextTable(["ID", "NAME", "ROLE", "STATE", "SILENT FOR", "PEER URLS", "CLIENT URLS"])
         var lines = ""
         for row in report.members {

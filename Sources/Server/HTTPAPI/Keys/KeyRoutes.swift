@@ -55,13 +55,14 @@ package struct KeyRoutes: Sendable {
     // MARK: Reading
 
     private static let getItems = [
-        "level", "rev", "prefix", "keys", "limit", "continue", "wait", "index", "timeout", "redirect",
+        "level", "rev", "prefix", "keys", "limit", "continue", "wait", "index", "timeout", "redirect", "history",
     ]
 
     private func get(_ key: [UInt8], _ call: APICall) throws(APIError) {
         let items = try QueryItems(call.request.query.utf8, known: Self.getItems)
         let level = try ReadLevel(items)
         if let response = try api.redirection(of: call.request, items, level) { return call.respond(response) }
+        if try items.flag("history") { return try history(of: key, items, level, call) }
         if try items.flag("wait") { return try wait(for: key, items, level, call) }
         for name in ["index", "timeout"] where items.has(name) {
             throw .badRequest("\(name) is for ?wait")
@@ -132,11 +133,20 @@ package struct KeyRoutes: Sendable {
 
     private func list(_ page: KeyPage, _ level: ReadLevel, _ call: APICall) {
         api.read(level, for: call) { (view) throws(StoreError) in
-            HTTPResponse(
-                status: 200, contentType: "application/json",
-                body: try page.read(in: view, limits: api.limits).buffer,
-                fields: RevisionField.fields(view.revision.rawValue) + [("cache-control", "no-cache")])
+            Self.page(try page.read(in: view, limits: api.limits), of: view)
         }
+    }
+
+    private func history(of key: [UInt8], _ items: QueryItems, _ level: ReadLevel, _ call: APICall) throws(APIError) {
+        try Self.needKey(key)
+        let page = try HistoryPage(key: key, items: items, limits: api.limits)
+        api.read(level, for: call) { (view) throws(StoreError) in Self.page(try page.read(in: view), of: view) }
+    }
+
+    private static func page(_ json: JSONBuffer, of view: StoreView) -> HTTPResponse {
+        HTTPResponse(
+            status: 200, contentType: "application/json", body: json.buffer,
+            fields: RevisionField.fields(view.revision.rawValue) + [("cache-control", "no-cache")])
     }
 
     // MARK: Waiting

@@ -57,6 +57,8 @@ package struct StoreModel {
         if first & 0x80 != 0 {
             judgedBy = body.suffix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) }
             body.removeLast(8)
+            // The author, and the length of the name.
+            body = body.dropLast(1 + Int(body.last ?? 0))
         }
         guard try isJudged(kind, body, by: judgedBy) else {
             outdatedCount += 1

@@ -60,7 +60,7 @@ struct ClusterRequests {
                         propose(payload, as: user, through: member, isCertain: true, done)
                     }
                 }
-                LoggedCommand.note(judgedBy: rights.revision, in: &judged)
+                LoggedCommand.note(judgedBy: rights.revision, for: rights.user, in: &judged)
             } else {
                 LoggedCommand.note(judgedBy: LoggedCommand.ownWork, in: &judged)
             }
