@@ -179,14 +179,14 @@ let package = Package(
         .target(
             name: "HTTP2",
             dependencies: [
-                "Certificates", "CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity", nioCore,
+                "CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity", nioCore,
                 nioPosix,
             ],
             swiftSettings: settings),
         .target(
             name: "HTTPServer",
             dependencies: [
-                "Certificates", "HTTP2", "Encodings", "TransportSecurity", nioCore, nioHTTP1, nioWebSocket,
+                "HTTP2", "Encodings", "TransportSecurity", nioCore, nioHTTP1, nioWebSocket,
             ],
             swiftSettings: settings),
         .target(
@@ -200,7 +200,7 @@ let package = Package(
         .target(
             name: "StoreAccess",
             dependencies: [
-                "Replica", "RaftRuntime", "RaftCore", "MVCC", "PlatformPOSIX", "SocketSupport", "Digests", "Encodings",
+                "Certificates", "MartletConfiguration", "TransportSecurity", logging, "Replica", "RaftRuntime", "RaftCore", "MVCC", "PlatformPOSIX", "SocketSupport", "Digests", "Encodings",
                 nioCore, nioPosix,
             ], swiftSettings: settings),
         .target(
@@ -208,7 +208,7 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "MartletConfiguration",
-            dependencies: ["RaftCore", "Digests", "Encodings", "TransportSecurity", yams, tomlKit],
+            dependencies: ["Certificates", nioCore, "RaftCore", "Digests", "Encodings", "TransportSecurity", yams, tomlKit],
             swiftSettings: settings),
         .target(
             name: "ServerProcess",
@@ -229,13 +229,13 @@ let package = Package(
         .target(
             name: "APISupport",
             dependencies: [
-                "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC", "MartletConfiguration", "RaftRuntime",
+                "TransportSecurity", "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC", "MartletConfiguration", "RaftRuntime",
                 "StoreAccess", nioCore,
             ], swiftSettings: settings),
         .target(
             name: "EtcdServices",
             dependencies: [
-                "Certificates", "ClusterChanges", "Digests", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "MVCC",
+                "ClusterChanges", "Digests", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "MVCC",
                 "RaftCore",
                 "RaftRuntime", "Replica", "StoreAccess", nioCore, nioPosix, swiftProtobuf,
             ], swiftSettings: settings),
@@ -263,7 +263,7 @@ let package = Package(
         .target(
             name: "Monitoring",
             dependencies: [
-                "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer", "MVCC", "PeerTransportNIO",
+                "MartletConfiguration", "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer", "MVCC", "PeerTransportNIO",
                 "RaftCore", "ServerProcess", "StoreAccess", logging, nioCore,
             ], swiftSettings: settings),
         .target(

@@ -13,7 +13,7 @@ import TestSupport
 final class ServerWithUsers {
     let server: Server
     private let port: Int
-    private let folder: String
+    let folder: String
 
     static let clusterToken = "0123456789abcdef01234567"
 
@@ -23,7 +23,7 @@ final class ServerWithUsers {
         var body: String
     }
 
-    init(memberName: String = "m1") async throws {
+    init(memberName: String = "m1", _ configure: (inout ServerConfiguration) throws -> Void = { _ in }) async throws {
         folder = NSTemporaryDirectory() + "martlet-users-\(UUID().uuidString)"
         port = FreePorts.port()
         let peerURL = ServerURL(host: "127.0.0.1", port: FreePorts.port())
@@ -36,6 +36,7 @@ final class ServerWithUsers {
         configuration.initialAdvertisePeerURLs = [peerURL]
         configuration.listenClientURLs = [ServerURL(host: "127.0.0.1", port: port)]
         configuration.advertiseClientURLs = configuration.listenClientURLs
+        try configure(&configuration)
         server = try Server(
             configuration: configuration, logger: quietLogger, signals: StopSignals(),
             connections: ConnectionLimit(countMax: 1_000, logger: quietLogger))

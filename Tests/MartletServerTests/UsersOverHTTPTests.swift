@@ -119,7 +119,7 @@ import Testing
     @Test func `a password is compared once, and a wrong one is told`() async throws {
         let fixture = try await Fixture()
         let logins = fixture.server.store.shared.logins
-        let mark = logins.mark("ada", "ada's: secret")
+        let mark = logins.mark("ada", "ada's: secret", in: fixture.server.store.ownView.authorization)
         #expect(logins[mark] == nil)
         for _ in 0..<3 { #expect(try await fixture.status("GET", "/key/app/x", as: Fixture.ada) == 404) }
         guard case .token(let token)? = logins[mark] else {

@@ -90,14 +90,14 @@ import Testing
             "RaftSimulation", "Replica", "RaftRuntime", "RaftCore", "MVCC", "StorageEngine", "Platform",
         ],
         "Encodings": [],
-        "HTTP2": ["Certificates", "CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity"],
-        "HTTPServer": ["Certificates", "HTTP2", "Encodings", "TransportSecurity"],
+        "HTTP2": ["CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity"],
+        "HTTPServer": ["HTTP2", "Encodings", "TransportSecurity"],
         "HTTPClient": ["Encodings", "SocketSupport", "TransportSecurity"],
         "DNS": ["Encodings", "SocketSupport"],
         "EtcdAPI": ["ByteCodec"],
         "EtcdGateway": ["EtcdAPI", "HTTP2", "HTTPServer"],
         "StoreAccess": [
-            "Digests", "Encodings", "MVCC", "PlatformPOSIX", "RaftCore", "RaftRuntime", "Replica", "SocketSupport",
+            "Certificates", "MartletConfiguration", "TransportSecurity", "Digests", "Encodings", "MVCC", "PlatformPOSIX", "RaftCore", "RaftRuntime", "Replica", "SocketSupport",
         ],
         "ServerProcess": ["Encodings", "MartletConfiguration", "RaftRuntime", "TransportSecurity"],
         "EtcdErrors": ["EtcdAPI", "HTTP2", "MVCC", "RaftCore", "RaftRuntime", "StoreAccess"],
@@ -106,12 +106,12 @@ import Testing
             "StoreAccess",
         ],
         "APISupport": [
-            "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC", "MartletConfiguration", "RaftRuntime",
+            "TransportSecurity", "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC", "MartletConfiguration", "RaftRuntime",
             "Replica",
             "StoreAccess",
         ],
         "EtcdServices": [
-            "Certificates", "ClusterChanges", "Digests", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "MVCC",
+            "ClusterChanges", "Digests", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "MVCC",
             "RaftCore",
             "RaftRuntime", "Replica", "StoreAccess",
         ],
@@ -129,14 +129,14 @@ import Testing
             "RaftRuntime", "Replica", "ServerProcess", "SocketSupport", "StoreAccess", "TransportSecurity",
         ],
         "Monitoring": [
-            "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer", "MVCC", "PeerTransportNIO",
+            "MartletConfiguration", "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer", "MVCC", "PeerTransportNIO",
             "RaftCore", "RaftRuntime", "ServerProcess", "StoreAccess",
         ],
         "Console": [
             "CWebFiles", "Digests", "Encodings", "EtcdAPI", "HTTP2", "HTTPServer", "MVCC", "PeerTransportNIO",
             "RaftCore", "RaftRuntime", "Replica", "ServerProcess", "StoreAccess",
         ],
-        "MartletConfiguration": ["RaftCore", "Digests", "Encodings", "TransportSecurity"],
+        "MartletConfiguration": ["Certificates", "RaftCore", "Digests", "Encodings", "TransportSecurity"],
     ]
 
     /// The folder of each target: `Sources/ROOM/TARGET`.

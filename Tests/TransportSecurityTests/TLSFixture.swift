@@ -53,7 +53,7 @@ private final class NameHandler: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let subject = TLSServer.subject(of: context.channel)
+        let subject = RemoteClient(context.channel).certificate
         let answer = subject.map { "certificate of \($0.commonName)" } ?? "no certificate"
         context.writeAndFlush(wrapOutboundOut(ByteBuffer(string: answer + "\n")), promise: nil)
     }

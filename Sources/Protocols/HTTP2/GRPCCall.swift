@@ -1,5 +1,5 @@
-package import Certificates
 package import NIOCore
+package import TransportSecurity
 
 /// The server's side of one call. Use it only on its connection's event loop, `eventLoop`.
 ///
@@ -93,10 +93,14 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         fields.map { ($0.name.string, $0.value.string) }
     }
 
-    package var remoteAddress: SocketAddress? { connection?.remoteAddress }
+    /// Who makes the call, or for whom it is forwarded; nil if that connection is closed.
+    package var client: RemoteClient? {
+        guard let forwarded = connection?.forwarded else { return connection?.client }
+        return forwarded.client(of: self)
+    }
 
-    /// The subject of the client's certificate; nil without one.
-    package var certificate: CertificateSubject? { connection?.certificate }
+    /// Whether the call comes from this process, on behalf of a client.
+    package var isForwarded: Bool { connection?.forwarded != nil }
 
     /// Flushes this call's connection. If one task on the event loop replies to many calls, put the replies between its
     /// `beginBatch` and `endBatch`.
@@ -485,6 +489,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
             guard let message = takeMessage(), case .unary(let handler) = server.methods.all[method].handler else {
                 return
             }
+            guard !isForwarded || client != nil else { return finish(GRPCStatus(.cancelled, "the client has gone")) }
             handler(self, message)
         }
     }

@@ -1,4 +1,3 @@
-import Certificates
 package import NIOCore
 import SocketSupport
 import TransportSecurity
@@ -102,16 +101,14 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     }
 
     package var openStreams: Int { streams.count }
-    package var remoteAddress: SocketAddress? { context?.channel.remoteAddress }
-    /// Whom the other end's certificate names; nil without one.
-    var certificate: CertificateSubject? {
-        if let foundCertificate { return foundCertificate }
-        let found = context.flatMap { TLSServer.subject(of: $0.channel) }
-        foundCertificate = .some(found)
-        return found
+    /// Made when it is first asked for. Only for the server's end.
+    var client: RemoteClient? {
+        if knownClient == nil { knownClient = context.map { RemoteClient($0.channel) } }
+        return knownClient
     }
-    /// What was found when it was first asked for.
-    @exclusivity(unchecked) private var foundCertificate: CertificateSubject??
+    @exclusivity(unchecked) private var knownClient: RemoteClient?
+    /// Set if the other end is in this process and calls for others.
+    @exclusivity(unchecked) var forwarded: ForwardedClients?
     /// Whether new streams can be opened (clients) or are taken (servers).
     package var isOpen: Bool { phase == .open }
 

@@ -1,5 +1,5 @@
-package import Certificates
 package import NIOCore
+package import TransportSecurity
 
 /// A complete HTTP/2 request that is not gRPC.
 package struct HTTP2PlainRequest: Sendable {
@@ -16,8 +16,7 @@ package struct HTTP2PlainRequest: Sendable {
     package var method: String { call.plainMethod }
     package var path: String { call.path }
     package var fields: [(name: String, value: String)] { call.allMetadata }
-    package var remoteAddress: SocketAddress? { call.remoteAddress }
-    package var certificate: CertificateSubject? { call.certificate }
+    package var client: RemoteClient? { call.client }
 
     /// Calls `body` once, on the event loop, if the client goes away before it has the whole answer.
     package func onCancel(_ body: @escaping () -> Void) { call.onPlainCancel(body) }

@@ -1,6 +1,7 @@
 internal import Glibc
 package import NIOCore
 internal import NIOPosix
+package import TransportSecurity
 
 extension GRPCServer {
     /// Connects a client to this server itself, over a socketpair.
@@ -12,7 +13,7 @@ extension GRPCServer {
     /// - Parameter options: for the client's end. The server's end trusts its peer. So the caller must limit clients
     ///   that cancel many requests; otherwise all users would lose this connection.
     package func connectInProcess(
-        on eventLoop: any EventLoop, options: GRPCClientConnection.Options
+        on eventLoop: any EventLoop, options: GRPCClientConnection.Options, for clients: ForwardedClients
     ) -> EventLoopFuture<GRPCClientConnection> {
         var ends: (Int32, Int32) = (-1, -1)
         let result = withUnsafeMutablePointer(to: &ends) {
@@ -35,8 +36,9 @@ extension GRPCServer {
             )
             .channelInitializer { [limits] channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(
-                        self.makeConnection(on: channel.eventLoop, limits: limits))
+                    let connection = self.makeConnection(on: channel.eventLoop, limits: limits)
+                    connection.forwarded = clients
+                    try channel.pipeline.syncOperations.addHandler(connection)
                 }
             }
             .withConnectedSocket(ends.0)
@@ -55,5 +57,38 @@ extension GRPCServer {
                     return channel.eventLoop.makeFailedFuture(error)
                 }
             }
+    }
+}
+
+/// The clients for whom a connection within the process makes calls. A call names its client in a metadata field, which
+/// means nothing on any other connection.
+package final class ForwardedClients: @unchecked Sendable {  // used on its event loop only
+    private static let fieldName: StaticString = "grpc-forwarded-for"
+
+    private var numbers: [ObjectIdentifier: Int] = [:]
+    private var clients: [Int: RemoteClient] = [:]
+    private var lastNumber = 0
+
+    package init() {}
+
+    /// The metadata field for this client's calls. It is valid until the client's connection is closed.
+    package func field(for client: RemoteClient) -> (String, String) {
+        (Self.fieldName.description, String(numbers[ObjectIdentifier(client)] ?? add(client)))
+    }
+
+    private func add(_ client: RemoteClient) -> Int {
+        lastNumber += 1
+        let number = lastNumber
+        numbers[ObjectIdentifier(client)] = number
+        clients[number] = client
+        client.closeFuture.whenComplete { [self] _ in
+            numbers[ObjectIdentifier(client)] = nil
+            clients[number] = nil
+        }
+        return number
+    }
+
+    func client(of call: GRPCCall) -> RemoteClient? {
+        call.metadata(Self.fieldName).flatMap { Int($0) }.flatMap { clients[$0] }
     }
 }

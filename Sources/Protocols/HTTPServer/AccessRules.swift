@@ -1,3 +1,5 @@
+import TransportSecurity
+
 /// Which web pages may send requests (CORS), and which host names requests may have.
 package struct AccessRules: Sendable {
     package enum Allowed: Equatable, Sendable {
@@ -36,11 +38,38 @@ package struct AccessRules: Sendable {
         ]
     }
 
-    /// Refuses requests for other host names. A page whose own host name was changed to point here would use that name
-    /// (DNS rebinding, CVE-2018-5702).
     func refusal(of request: HTTPRequest) -> HTTPResponse? {
-        let host = Self.hostName(request.field("host") ?? request.field(":authority") ?? "")
-        guard !hosts.allows(host) else { return nil }
+        let authority = request.field("host") ?? request.field(":authority") ?? ""
+        return refusal(ofHost: authority, request) ?? refusal(ofOtherOrigin: authority, request)
+    }
+
+    /// Keeps pages of other sites from writing (CVE-2018-1098), unless the operator has named their origin.
+    ///
+    /// A browser posts forms and opens WebSockets without asking the server first, and adds the password or the
+    /// certificate of its user. So "every origin" allows only scripts that bring their own token, or need none.
+    private func refusal(ofOtherOrigin authority: String, _ request: HTTPRequest) -> HTTPResponse? {
+        guard let origin = request.field("origin"), !origin.hasSuffix("://" + authority),
+            request.field("sec-fetch-site") != "same-origin",
+            !["GET", "HEAD", "OPTIONS"].contains(request.method) || request.field("upgrade") != nil
+        else { return nil }
+        if origins == .everything {
+            let type = request.field("content-type")?.lowercased() ?? ""
+            let isForm =
+                request.method == "POST" && request.field("upgrade") == nil && !type.hasPrefix("application/json")
+            let authorization = request.field("authorization")
+            let isSignedInByBrowser = request.hasPassword || authorization == nil && request.client?.certificate != nil
+            guard isSignedInByBrowser || isForm && authorization == nil else { return nil }
+        } else if origins.allows(origin) {
+            return nil
+        }
+        return .text(403, "Pages of another origin may send this request only if --cors names that origin.")
+    }
+
+    /// Refuses requests for other host names. A page whose own host name was changed to point here would use that name
+    /// (DNS rebinding, CVE-2018-5702). With TLS, the browser notices that by the certificate.
+    private func refusal(ofHost authority: String, _ request: HTTPRequest) -> HTTPResponse? {
+        let host = Self.hostName(authority)
+        guard !hosts.allows(host), request.client?.isSecure != true else { return nil }
         return .text(
             421,
             "The host \"\(host)\" that was asked for is not one of this server's names (--host-whitelist), so the "

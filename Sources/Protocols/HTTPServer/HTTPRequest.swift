@@ -1,6 +1,6 @@
-package import Certificates
 import Encodings
 package import NIOCore
+package import TransportSecurity
 
 /// A request over HTTP/1.1, or one over HTTP/2 that is not gRPC.
 package struct HTTPRequest: Sendable {
@@ -12,20 +12,21 @@ package struct HTTPRequest: Sendable {
     package var fields: [(name: String, value: String)] = []
     /// The complete body; empty if it is received in pieces.
     package var body = ByteBuffer()
-    /// Whom the client's certificate names; nil without one.
-    package var certificate: CertificateSubject?
+    package var client: RemoteClient?
     package let cancellation = RequestCancellation()
     /// What ``HTTPRouter/gate`` has it answered with, in the place of its route.
     package var refusal: HTTPResponse?
+    /// Whether the gate has replaced a password by a token.
+    package var hasPassword = false
 
     package init(
         method: String, target: String, fields: [(name: String, value: String)] = [], body: ByteBuffer = ByteBuffer(),
-        certificate: CertificateSubject? = nil
+        client: RemoteClient? = nil
     ) {
         self.method = method
         self.fields = fields
         self.body = body
-        self.certificate = certificate
+        self.client = client
         var target = target[...]
         // A target may also have the form "http://host/path" (RFC 9112 section 3.2.2).
         if !target.hasPrefix("/"), let colon = target.firstIndex(of: ":"), target[colon...].hasPrefix("://") {

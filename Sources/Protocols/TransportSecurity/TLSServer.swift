@@ -1,4 +1,4 @@
-package import Certificates
+internal import Certificates
 package import Logging
 package import NIOCore
 internal import NIOSSL
@@ -23,11 +23,6 @@ package final class TLSServer: Sendable {
     /// - Parameter mayBePlain: whether one that does not begin with TLS is served as it is.
     package func accept(_ channel: any Channel, mayBePlain: Bool = false) throws {
         try channel.pipeline.syncOperations.addHandler(FirstRecordHandler(self, mayBePlain: mayBePlain))
-    }
-
-    /// Whom the certificate names that the other end of a connection has shown; nil without one. On its event loop.
-    package static func subject(of channel: any Channel) -> CertificateSubject? {
-        (try? channel.pipeline.syncOperations.handler(type: HandshakeHandler.self))?.subject
     }
 
     /// Puts the handlers for TLS in, behind the one that saw it begin.

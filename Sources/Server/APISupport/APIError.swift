@@ -84,8 +84,13 @@ package struct APIError: Error, Sendable {
         case .refused(let error): self.init(error)
         case .undecided(let failure): self.init(failure)
         case .damaged: self.init(500, "corrupt", "this member's data is damaged: it stops")
+        case .overLimit: self.init(429, "over_limit", "\(error)", fields: [("retry-after", "1")])
+        case .unaudited: self.init(503, "no_audit", "\(error)", fields: [("retry-after", "1")])
         }
     }
+
+    /// For a request that only waits, and so leaves no write undecided.
+    package init(ofWait error: StoreError) { self = error == .undecided(.stopped) ? .stopped : APIError(error) }
 
     package init(_ error: RequestError) {
         switch error {

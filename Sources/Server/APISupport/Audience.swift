@@ -19,11 +19,11 @@ extension LocalStore {
         _ handler: @escaping HTTPRouter.Handler
     ) -> HTTPRouter.Handler {
         { [self] request, eventLoop, respond in
-            let permit = client(on: eventLoop).permit(for: request.caller)
-            do throws(RequestError) {
+            let view = client(on: eventLoop).view(as: request.caller)
+            do throws(StoreError) {
                 switch audience {
-                case .users: try permit.requireUser()
-                case .root: try permit.requireRoot()
+                case .users: try view.requireUser()
+                case .root: try view.requireRoot()
                 }
             } catch {
                 return respond(refusal(APIError(error).answering(request)))

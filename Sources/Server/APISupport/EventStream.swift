@@ -47,8 +47,7 @@ package final class EventStream: HTTPStreamReceiver, LongCall, EventReader {
             return false
         }
         hasPlace = true
-        client.watches.add(self)
-        return true
+        return client.watches.add(self, as: caller)
     }
 
     /// Answers with an error instead of a stream.
@@ -93,7 +92,7 @@ package final class EventStream: HTTPStreamReceiver, LongCall, EventReader {
     // MARK: The end
 
     package func end(_ error: StoreError) {
-        if hasBegun { finish() } else { refuse(.stopped) }
+        if hasBegun { finish() } else { refuse(APIError(ofWait: error)) }
     }
 
     package func finish() {

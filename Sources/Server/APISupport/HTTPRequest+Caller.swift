@@ -1,6 +1,6 @@
-import Certificates
 package import HTTPServer
 package import StoreAccess
+import TransportSecurity
 
 extension HTTPRequest {
     /// Who asks.
@@ -14,5 +14,7 @@ final class HTTPCredentials: Credentials {
     init(_ request: HTTPRequest) { self.request = request }
 
     var token: String? { request.field("authorization").map(BearerToken.token) }
-    var certifiedUser: String? { request.certificate?.commonName }
+    var client: RemoteClient? { request.client }
+    var isForwarded: Bool { false }
+    var route: String { "\(request.method) \(request.path)" }
 }

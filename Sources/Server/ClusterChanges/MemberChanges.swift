@@ -77,10 +77,10 @@ package struct MemberChanges: Sendable {
             objection = error
         }
         if objection == .memberBadURLs { return attempt.done(.failure(.refused(.memberBadURLs))) }
-        do throws(RequestError) {
-            try store.client(on: attempt.eventLoop).permit(for: attempt.caller).requireRoot()
+        do throws(StoreError) {
+            try store.client(on: attempt.eventLoop).view(as: attempt.caller).requireRoot()
         } catch {
-            return attempt.done(.failure(.failed(.refused(error))))
+            return attempt.done(.failure(.failed(error)))
         }
         if let objection, objection == .memberNotEnoughStarted || objection == .unhealthy {
             return attempt.done(.failure(.refused(objection)))

@@ -16,6 +16,8 @@ extension GRPCStatus {
         case .refused(let error): self.init(error)
         case .undecided(let failure): self.init(failure)
         case .damaged: self.init(.dataLoss, "etcdserver: corrupt cluster")
+        case .overLimit: self.init(.resourceExhausted, "martlet: \(error)")
+        case .unaudited: self.init(.unavailable, "martlet: \(error)")
         }
     }
 

@@ -29,6 +29,8 @@ package final class Gateway: Sendable {
     /// The answer to every method but POST.
     package static let wrongMethod = GRPCStatus(.unimplemented, "Method Not Allowed").httpResponse
 
+    package static func serves(_ path: String) -> Bool { path.hasPrefix("/v3/") || path.hasPrefix("/v3beta/") }
+
     package func register(in router: inout HTTPRouter) {
         for route in GatewayTable.routes {
             for path in [route.path, route.pathBefore34] { register(route, path, in: &router) }
@@ -43,7 +45,7 @@ package final class Gateway: Sendable {
         } else {
             router.onPost(path, otherMethod: Self.wrongMethod) { [self] request, answer in
                 GatewayStream(
-                    route: route, limits: limits, metadata: metadata(of: request),
+                    route: route, limits: limits, metadata: metadata(of: request, on: answer.eventLoop),
                     timeout: Result { () throws(GRPCStatus) in try timeout(of: request) }, answer: answer,
                     loop: loop(answer.eventLoop))
             }
@@ -72,7 +74,8 @@ package final class Gateway: Sendable {
             return respond(error.httpResponse)
         }
         loop(eventLoop).call(
-            route.method.rawValue, message, timeout: timeout, metadata: metadata(of: request), request.cancellation
+            route.method.rawValue, message, timeout: timeout, metadata: metadata(of: request, on: eventLoop),
+            request.cancellation
         ) { result in
             switch result {
             case .failure(let status): respond(status.httpResponse)
@@ -115,8 +118,8 @@ package final class Gateway: Sendable {
         return .nanoseconds(nanoseconds)
     }
 
-    /// The metadata for the service: the token, and the fields that the client marks for it.
-    private func metadata(of request: HTTPRequest) -> [(String, String)] {
+    /// The metadata for the service: the client, the token, and the fields that the client marks for it.
+    private func metadata(of request: HTTPRequest, on eventLoop: any EventLoop) -> [(String, String)] {
         var metadata: [(String, String)] = []
         var bytes = 0
         for field in request.fields {
@@ -134,6 +137,7 @@ package final class Gateway: Sendable {
             guard metadata.count < limits.metadataFieldsMax, bytes <= limits.metadataBytesMax else { break }
             metadata.append((name, field.value))
         }
+        if let client = request.client { metadata.append(loop(eventLoop).clients.field(for: client)) }
         return metadata
     }
 

@@ -6,6 +6,7 @@ import NIOCore
 /// it is first needed, and again after it has broken. Use it only on its event loop.
 final class GatewayLoop: @unchecked Sendable {
     let eventLoop: any EventLoop
+    let clients = ForwardedClients()
     private let limits: GatewayLimits
     private var server: GRPCServer?
     private var connection: GRPCClientConnection?
@@ -68,7 +69,7 @@ final class GatewayLoop: @unchecked Sendable {
         guard !isConnecting else { return }
         isConnecting = true
         guard let server else { return connected(.failure(GRPCStatus(.unavailable, "the server is starting"))) }
-        server.connectInProcess(on: eventLoop, options: options).whenComplete { [self] result in
+        server.connectInProcess(on: eventLoop, options: options, for: clients).whenComplete { [self] result in
             switch result {
             case .success(let connection):
                 self.connection = connection

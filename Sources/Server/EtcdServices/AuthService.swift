@@ -31,7 +31,8 @@ package struct AuthService: Sendable {
 
     private func authenticate(_ call: GRPCCall, _ message: ByteBuffer) {
         guard let request: Etcdserverpb_AuthenticateRequest = call.decode(message) else { return }
-        store.client(on: call.eventLoop).authenticate(request.name, password: request.password) { result in
+        let client = store.client(on: call.eventLoop)
+        client.authenticate(request.name, password: request.password, as: call.caller) { result in
             call.answer(
                 result,
                 serializing: { token in
@@ -75,16 +76,16 @@ package struct AuthService: Sendable {
 
     /// Hashing takes long on purpose: only for those who may change users.
     private func withHash(of password: String, for call: GRPCCall, _ proceed: @escaping ([UInt8]) -> Void) {
-        let client = store.client(on: call.eventLoop)
-        do throws(RequestError) {
-            try client.permit(for: call.caller).requireRoot()
-        } catch {
-            return call.finish(GRPCStatus(error))
+        guard call.isOfRoot(store) else { return }
+        let least = store.security.passwordLengthMin
+        guard password.count >= least else {
+            return call.finish(
+                GRPCStatus(.invalidArgument, "martlet: password is too short: it needs \(least) characters or more"))
         }
         guard password.utf8.count <= PasswordHash.passwordBytesMax else {
             return call.finish(GRPCStatus(.unknown, "bcrypt: password length exceeds 72 bytes"))
         }
-        client.hash(password) { result in
+        store.client(on: call.eventLoop).hash(password) { result in
             switch result {
             case .success(let hash): proceed(hash)
             case .failure(let error): call.finish(GRPCStatus(error))

@@ -1,4 +1,3 @@
-import Certificates
 package import EtcdAPI
 import EtcdErrors
 package import HTTP2
@@ -20,10 +19,17 @@ extension GRPCCall: EventReader {
     /// Who makes the call.
     package var caller: Caller { .client(self) }
 
+    /// Counts the call against the caller's limits. Health checks are free: a probe must not fail because of them.
+    /// - Returns: nil if the call may go on.
+    package func admit(to store: LocalStore, _ path: String) -> GRPCStatus? {
+        guard store.security.isObserving, !path.hasPrefix("/grpc.health.") else { return nil }
+        return store.client(on: eventLoop).admit(caller).map { GRPCStatus($0) }
+    }
+
     /// Whether the caller may do everything; if not, the call ends.
     func isOfRoot(_ store: LocalStore) -> Bool {
-        do throws(RequestError) {
-            try store.client(on: eventLoop).permit(for: caller).requireRoot()
+        do throws(StoreError) {
+            try store.client(on: eventLoop).view(as: caller).requireRoot()
             return true
         } catch {
             finish(GRPCStatus(error))
@@ -100,7 +106,7 @@ extension GRPCCall: EventReader {
 extension GRPCCall: Credentials {
     /// Of two fields the first that is there counts, as in etcd.
     package var token: String? { (metadata("token") ?? metadata("authorization")).map(BearerToken.token) }
-    package var certifiedUser: String? { certificate?.commonName }
+    package var route: String { path }
 }
 
 extension ByteBuffer {

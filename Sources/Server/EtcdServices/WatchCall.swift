@@ -53,7 +53,11 @@ final class WatchCall: GRPCStreamReceiver, WatchOutlet, LongCall {
     }
 
     private func create(_ request: WatchRequest, on stream: WatchStream) {
-        watches.create(request, on: stream, as: call.caller)
+        do throws(StoreError) {
+            try watches.create(request, on: stream, as: call.caller)
+        } catch {
+            return deny(nil, GRPCStatus(error), at: store.ownView.revision)
+        }
         guard request.wantsProgress, progressTimer == nil else { return }
         let jitter = TimeAmount.nanoseconds(.random(in: 0...max(1, progressInterval.nanoseconds / 10)))
         let held = NIOLoopBound(self, eventLoop: call.eventLoop)
@@ -138,12 +142,7 @@ final class WatchCall: GRPCStreamReceiver, WatchOutlet, LongCall {
             response.created = true
             response.canceled = true
             response.cancelReason = reason.text
-        case .denied(let id, let error):
-            response.watchID = id ?? -1
-            response.created = id == nil
-            response.canceled = true
-            let code = EtcdStatusCode(rawValue: UInt8(error.grpcCode)) ?? .unknown
-            response.cancelReason = "rpc error: code = \(code.name) desc = \(error.message)"
+        case .denied(let id, let error): return deny(id, GRPCStatus(error), at: revision)
         case .cancelled(let id):
             response.watchID = id
             response.canceled = true
@@ -154,6 +153,16 @@ final class WatchCall: GRPCStreamReceiver, WatchOutlet, LongCall {
         case .progress(let id): response.watchID = id
         case .progressOfAll: break
         }
+        call.send(encoding: response)
+    }
+
+    /// - Parameter id: nil if the watcher was not created.
+    private func deny(_ id: Int64?, _ status: GRPCStatus, at revision: Revision) {
+        var response = WireWatchResponse<[UInt8]>(header: store.header(revision: revision.rawValue), watchID: id ?? -1)
+        response.created = id == nil
+        response.canceled = true
+        let code = EtcdStatusCode(rawValue: status.code.rawValue) ?? .unknown
+        response.cancelReason = "rpc error: code = \(code.name) desc = \(status.message)"
         call.send(encoding: response)
     }
 

@@ -23,7 +23,35 @@ extension ServerConfiguration {
         }
         try checkPairs()
         try checkAutoTLS()
+        try checkVoidFlags()
         warnOfOpenDoors()
+    }
+
+    private func checkVoidFlags() throws(ConfigurationError) {
+        guard !audit.path.isEmpty || audit == AuditOptions() else {
+            throw ConfigurationError("the --audit-... flags have no effect without --audit-log; name its file")
+        }
+        guard clientSecurity.demandsCertificate || certificateUsers == [.commonName] else {
+            throw ConfigurationError("--client-cert-user has no effect without --client-cert-auth; give both")
+        }
+    }
+
+    /// One line about the ports that other machines can reach without TLS or without saying who they are.
+    package func exposure(hasUsers: Bool) -> String? {
+        var risks: [String] = []
+        for url in listenClientURLs + listenClientHTTPURLs where !url.isLocal {
+            if !hasUsers, !(url.isSecure && clientSecurity.isMutual) {
+                risks.append("anybody who reaches \(url) can read and write all keys")
+            } else if !url.isSecure {
+                risks.append("passwords and values reach \(url) in clear text")
+            }
+        }
+        for url in listenPeerURLs where !url.isLocal && !(url.isSecure && peerSecurity.isMutual) {
+            risks.append("anybody who reaches \(url) can act as a member")
+        }
+        guard !risks.isEmpty else { return nil }
+        return risks.joined(separator: "; ") + ": set up TLS (martlet certs)"
+            + (hasUsers ? "" : " and users (martlet auth enable)")
     }
 
     private func checkPairs() throws(ConfigurationError) {

@@ -120,6 +120,13 @@ package struct ServerConfiguration: Equatable, Sendable {
     package var tokenTTLSeconds = tokenTTLSecondsDefault
     /// bcrypt's.
     package var passwordHashCost = 10
+    package var passwordLengthMin = 0
+    package var certificateUsers = [CertificateUserRule.commonName]
+
+    // Audit and limits
+    package var audit = AuditOptions()
+    package var userLimits = ClientLimits()
+    package var addressLimits = ClientLimits()
 
     // Clustering
     package var initialAdvertisePeerURLs = [ServerURL(host: "localhost", port: 2380)]
@@ -190,6 +197,23 @@ extension ServerConfiguration {
     package var electionTicks: Int { max(2, electionTimeoutMilliseconds / heartbeatIntervalMilliseconds) }
 
     package var electionTimeoutNanoseconds: UInt64 { UInt64(electionTimeoutMilliseconds) * 1_000_000 }
+}
+
+package struct AuditOptions: Equatable, Sendable {
+    /// What a member does while it cannot write its audit log.
+    package enum FailureMode: String, Sendable, CaseIterable {
+        case stop
+        case `continue`
+    }
+
+    /// Empty for no audit log.
+    package var path = ""
+    /// Nil for a key that the member makes in its data directory.
+    package var keyFile: String?
+    package var includesReads = false
+    package var onFailure = FailureMode.stop
+
+    package init() {}
 }
 
 /// The engines for a member's state (`--engine`). The names appear in flags and documentation, so they must not change.

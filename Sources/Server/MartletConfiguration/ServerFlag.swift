@@ -6,6 +6,7 @@ struct ServerFlag: Sendable {
         case clustering = "Clustering"
         case security = "Security"
         case auth = "Auth"
+        case audit = "Audit and limits (Martlet's own)"
         case monitoring = "Profiling and monitoring"
         case logging = "Logging"
         case tracing = "Distributed tracing"

@@ -12,7 +12,7 @@ enum ServerFlags {
     /// The flags are set in this order, so the first error is always the same.
     static let all: [ServerFlag] = Array(
         [
-            member, storage, clustering, logging, file, security, auth, monitoring, tracing, features, corruption,
+            member, storage, clustering, logging, file, security, auth, audit, monitoring, tracing, features, corruption,
             joining, discovery, services, older, passedOver,
         ].joined())
 
@@ -244,6 +244,37 @@ enum ServerFlags {
         flag(
             "auth-token-ttl", .auth, .value("seconds", \.tokenTTLSeconds, FlagText.tokenTTL), default: "300",
             "How many seconds a simple token is good after its last use. 0: 300."),
+        flag(
+            "password-min-length", .auth, .number("characters", 0...72, \.passwordLengthMin), default: "0",
+            "New passwords need at least this many characters."),
+        flag(
+            "client-cert-user", .auth, .value("rules", \.certificateUsers, CertificateUserRule.list), default: "cn:*",
+            "Where a client's certificate has the user's name, with --client-cert-auth. The first rule that matches "
+                + "counts, and its star is the name: uri:spiffe://example.org/sa/*,dns:*.clients.example.org,cn:*"),
+    ]
+
+    private static let audit = [
+        flag(
+            "audit-log", .audit, .text("path", \.audit.path), default: "",
+            "Write a line of JSON for each change and each refusal to this file, or to stdout. SIGHUP opens the file "
+                + "again."),
+        flag(
+            "audit-reads", .audit, .boolean(\.audit.includesReads), default: "false",
+            "Also write a line for each read and each new watch."),
+        flag(
+            "audit-on-failure", .audit, .choice("mode", \.audit.onFailure), default: "stop",
+            "While the audit log cannot be written: stop answering clients, or continue and say so."),
+        flag(
+            "audit-key-file", .audit, .value("path", \.audit.keyFile, FlagText.optional), default: "",
+            "The secret for the hashes of values in the audit log. Empty: the member makes audit.key in its data "
+                + "directory."),
+        flag(
+            "user-limits", .audit, .value("rules", \.userLimits, ClientLimits.init(parsing:)), default: "",
+            "What each user may ask of this member: requests and bytes per second, watches and connections at a "
+                + "time. Rules for single users may follow: requests=1000,bytes=10MiB;backup:bytes=1GiB;root:none"),
+        flag(
+            "address-limits", .audit, .value("rules", \.addressLimits, ClientLimits.init(parsingAddresses:)),
+            default: "", "The same for each IP address: connections=100,watches=1000;10.0.0.7:none"),
     ]
 
     // MARK: Monitoring

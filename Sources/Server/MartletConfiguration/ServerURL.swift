@@ -148,6 +148,9 @@ package struct ServerURL: Hashable, Sendable, CustomStringConvertible {
         isSocket || isLocalhost || IPAddressText.isIPv4(host[...]) || IPAddressText.isIPv6(host[...])
     }
 
+    /// Whether only this machine can reach a port that listens here.
+    var isLocal: Bool { isSocket || isLocalhost || host == "::1" || host.hasPrefix("127.") }
+
     package var isLocalhost: Bool { !isSocket && host.lowercased() == "localhost" }
 
     /// Whether this stands for every address of this machine. Both `0.0.0.0` and `::` include IPv4 and IPv6.

@@ -111,10 +111,10 @@ final class ClientPorts: Sendable {
         parts.httpAPI.register(in: &router)
         var metricsRouter = HTTPRouter()
         registerStatus(in: &metricsRouter)
-        let passwords = BasicAuthentication(store: store) { [metricsRouter] in
-            metricsRouter.serves($0) || $0 == "/version"
+        let gate = RequestGate(store: store) { [metricsRouter] path in
+            metricsRouter.serves(path) || path == "/version" ? .open : Gateway.serves(path) ? .gateway : .other
         }
-        router.gate = { passwords.pass($0, on: $1) }
+        router.gate = { gate.pass($0, on: $1) }
 
         let durations = configuration.metrics == .extensive ? GRPCDurations() : nil
         self.init(
@@ -125,6 +125,7 @@ final class ClientPorts: Sendable {
 
         metrics.register(MemberMetrics.families(store, health: health))
         metrics.register(parts.certificates.metric)
+        metrics.register(SecurityMetrics.families(store))
         if let durations { metrics.register(durations.family) }
         for family in parts.discovery.metrics { metrics.register(family) }
         metrics.register { [grpc] eventLoop in grpc.counters(on: eventLoop).map { GRPCMetrics.families($0) } }

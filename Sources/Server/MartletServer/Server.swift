@@ -76,11 +76,15 @@ package final class Server: Sendable {
         // Made now: where it is first asked for when there are no descriptors left, the process ends.
         _ = MultiThreadedEventLoopGroup.singleton
         let connections = ConnectionLimit(
-            countMax: descriptorsMax - DescriptorLimit.reserved(of: descriptorsMax), logger: logger)
+            countMax: descriptorsMax - DescriptorLimit.reserved(of: descriptorsMax),
+            addresses: configuration.addressLimits, logger: logger)
         let server = try Server(
             configuration: configuration, logger: logger, signals: signals, connections: connections)
         server.announce()
-        let reason = signals.wait(reopening: { handler.reopenFiles(logger) })
+        let reason = signals.wait(reopening: {
+            handler.reopenFiles(logger)
+            server.store.security.audit?.reopen()
+        })
         ServiceManager.isStopping()
         switch reason {
         case .signal(let number):
@@ -126,7 +130,7 @@ package final class Server: Sendable {
                 "listen-peer-urls": "\(configuration.listenPeerURLs.map(\.description).joined(separator: ","))",
             ])
 
-        let tokens = try Self.tokens(configuration, logger)
+        let storeSecurity = try LocalStore.Security(configuration, logger: logger)
         // A directory in use says more than its ports in use; one that is not there yet is not made in vain.
         let existing = try DataDirectory.existing(configuration)
         let tls = try MemberTLS(configuration, logger: logger)
@@ -151,6 +155,7 @@ package final class Server: Sendable {
             directory.removeIfNew()
             throw error
         }
+        try storeSecurity.audit?.start(in: configuration.dataDirectory)
         try ForcedCluster(directory: directory, logger: logger).prepare(start, isAsked: configuration.forceNewCluster)
         let replica = try ReplicaNode(
             start, in: directory, configuration, peerSockets: sockets.peers, security: security, signals: signals,
@@ -161,7 +166,7 @@ package final class Server: Sendable {
         workers = NIOThreadPool(numberOfThreads: 1)
         workers.start()
         let eventLoops = Array(group.makeIterator())
-        let store = LocalStore(replica, configuration, tokens: tokens, eventLoops: eventLoops, workers: workers) {
+        let store = LocalStore(replica, configuration, storeSecurity, eventLoops: eventLoops, workers: workers) {
             directory.engines.size()
         }
         self.store = store
@@ -215,25 +220,6 @@ package final class Server: Sendable {
         discovery.start()
     }
 
-    /// What users get who log in.
-    private static func tokens(
-        _ configuration: ServerConfiguration, _ logger: Logger
-    ) throws(ConfigurationError) -> any TokenScheme {
-        switch configuration.tokens {
-        case .none: return NoTokens()
-        case .simple: return SimpleTokens(ttl: configuration.tokenTTLSeconds)
-        case .jsonWebTokens(let options):
-            do throws(JSONWebTokens.KeyError) {
-                return try JSONWebTokens(
-                    method: options.method, publicKeyPath: options.publicKeyPath,
-                    privateKeyPath: options.privateKeyPath, ttl: options.ttl
-                ) { logger.warning("\($0)") }
-            } catch {
-                throw ConfigurationError("--auth-token: \(error)")
-            }
-        }
-    }
-
     /// Tells the cluster our name and addresses, and people when requests are answered.
     func announce() {
         let id = store.memberID
@@ -283,6 +269,7 @@ package final class Server: Sendable {
                     logger.info("serving client traffic securely", metadata: ["address": "\(address)"])
                 }
             }
+            if let exposure = configuration.exposure(hasUsers: store.hasUsers) { logger.warning("\(exposure)") }
             ServiceManager.isReady()
         }
     }
@@ -359,12 +346,13 @@ package final class Server: Sendable {
         discovery.shutdown()
         try? group.syncShutdownGracefully()
         try? workers.syncShutdownGracefully()
+        store.security.audit?.stop()
     }
 }
 
 extension LocalStore {
     convenience init(
-        _ replica: ReplicaNode, _ configuration: ServerConfiguration, tokens: any TokenScheme,
+        _ replica: ReplicaNode, _ configuration: ServerConfiguration, _ security: Security,
         eventLoops: [any EventLoop], workers: NIOThreadPool,
         stateSize: @escaping @Sendable () -> (total: Int, inUse: Int)
     ) {
@@ -378,13 +366,11 @@ extension LocalStore {
             limits: .init(
                 requestBytesMax: configuration.maxRequestBytes, transactionOperationsMax: configuration.maxTxnOps,
                 quotaBytes: configuration.quotaBytes,
-                leaseTTLMin: Int64((leaseNanoseconds + 999_999_999) / 1_000_000_000),
-                passwordHashCost: configuration.passwordHashCost,
-                certificatesAreUsers: configuration.clientSecurity.demandsCertificate),
+                leaseTTLMin: Int64((leaseNanoseconds + 999_999_999) / 1_000_000_000)),
             eventLoops: eventLoops, workers: workers, sizes: StateSizes(growth: replica.growth, stateSize),
             leaseClock: replica.leaseClock, timeouts: replica.timeouts, batches: FlushedTogether(),
             watching: .init(feed: replica.watchFeed, encoder: EtcdEventEncoder(), options: watchOptions),
-            authorization: replica.authorization, tokens: tokens)
+            authorization: replica.authorization, security: security)
     }
 }
 
@@ -418,7 +404,7 @@ extension GRPCMethods {
         // After the last service: whatever it is, a learner answers only what is good for one, and who wants a leader
         // is told that there is none.
         let callGate = CallGate(learners: LearnerGate(isVoter: { store.isVoter }, status: { store.status }))
-        gate { callGate.refusal($0, $1, $2) }
+        gate { callGate.refusal($0, $1, $2) ?? $0.admit(to: store, $1) }
     }
 }
 

@@ -3,6 +3,7 @@ package import Logging
 package import MartletConfiguration
 package import NIOCore
 import Synchronization
+import TransportSecurity
 
 /// The limit of this process's descriptors, and how many of them are reserved.
 package enum DescriptorLimit {
@@ -61,16 +62,20 @@ package enum DescriptorLimit {
 package final class ConnectionLimit: Sendable {
     private struct State {
         var count = 0
+        /// Only of addresses that have a limit.
+        var countsByHost: [String: Int] = [:]
         var waiting: [@Sendable () -> Void] = []
         var saidAt: NIODeadline?
     }
 
     private let countMax: Int
+    private let addresses: ClientLimits
     private let logger: Logger
     private let state = Mutex(State())
     private static let saidAgainAfter = TimeAmount.minutes(1)
 
-    package init(countMax: Int, logger: Logger) {
+    package init(countMax: Int, addresses: ClientLimits = ClientLimits(), logger: Logger) {
+        self.addresses = addresses
         self.countMax = countMax
         self.logger = logger
     }
@@ -104,6 +109,27 @@ package final class ConnectionLimit: Sendable {
                 metadata: ["connections": "\(countMax)"])
         }
         return hasRoom
+    }
+
+    /// Whether the connection's address may have one more.
+    ///
+    /// A connection over the limit learns the reason from the answer to its first request, so it has to be accepted.
+    /// Beyond twice the limit, connections are closed at once: silent ones would take all descriptors otherwise.
+    fileprivate func admits(_ connection: any Channel) -> Bool {
+        guard !addresses.isEmpty, let host = RemoteClient.host(of: connection),
+            let limit = addresses.rule(for: host)[.connections]
+        else { return true }
+        connection.closeFuture.whenComplete { [self] _ in add(-1, to: host) }
+        return add(1, to: host) <= 2 * limit
+    }
+
+    @discardableResult
+    private func add(_ change: Int, to host: String) -> Int {
+        state.withLock { state in
+            let count = state.countsByHost[host, default: 0] + change
+            state.countsByHost[host] = count == 0 ? nil : count
+            return count
+        }
     }
 
     fileprivate func opened() { state.withLock { $0.count += 1 } }
@@ -151,6 +177,7 @@ private final class ConnectionLimitHandler: ChannelDuplexHandler {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         let connection = unwrapInboundIn(data)
+        guard limit.admits(connection) else { return connection.close(promise: nil) }
         limit.opened()
         keepAlive(connection)
         connection.closeFuture.whenComplete { [limit] _ in limit.closed() }

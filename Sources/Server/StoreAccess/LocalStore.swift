@@ -17,21 +17,12 @@ package final class LocalStore: Sendable {
         package var quotaBytes: Int?
         /// What is granted at least, in seconds.
         package var leaseTTLMin: Int64
-        /// bcrypt's: each step doubles the time that hashing a password takes.
-        package var passwordHashCost: Int
-        /// Whoever shows a certificate and no token is the user that its common name says.
-        package var certificatesAreUsers: Bool
 
-        package init(
-            requestBytesMax: Int, transactionOperationsMax: Int, quotaBytes: Int?, leaseTTLMin: Int64,
-            passwordHashCost: Int, certificatesAreUsers: Bool
-        ) {
+        package init(requestBytesMax: Int, transactionOperationsMax: Int, quotaBytes: Int?, leaseTTLMin: Int64) {
             self.requestBytesMax = requestBytesMax
             self.transactionOperationsMax = transactionOperationsMax
             self.quotaBytes = quotaBytes
             self.leaseTTLMin = leaseTTLMin
-            self.passwordHashCost = passwordHashCost
-            self.certificatesAreUsers = certificatesAreUsers
         }
     }
 
@@ -64,14 +55,14 @@ package final class LocalStore: Sendable {
         let batches: any AnswerBatches
         let watching: Watching
         let authorization: CurrentAuthorization
-        let tokens: any TokenScheme
-        let passwords: PasswordChecks
+        let security: Security
+        let clientLoad = ClientLoad()
         let logins = KnownLogins()
 
         init(
             node: RaftNode<KeyValueMachine>, limits: Limits, sizes: StateSizes, leaseClock: LeaseClock,
             timeouts: TimeoutCauses, workers: NIOThreadPool, batches: any AnswerBatches, watching: Watching,
-            authorization: CurrentAuthorization, tokens: any TokenScheme
+            authorization: CurrentAuthorization, security: Security
         ) {
             self.node = node
             self.limits = limits
@@ -83,8 +74,7 @@ package final class LocalStore: Sendable {
             self.batches = batches
             self.watching = watching
             self.authorization = authorization
-            self.tokens = tokens
-            passwords = PasswordChecks(cost: limits.passwordHashCost)
+            self.security = security
         }
     }
 
@@ -96,11 +86,11 @@ package final class LocalStore: Sendable {
     package init(
         node: RaftNode<KeyValueMachine>, clusterID: UInt64, limits: Limits, eventLoops: [any EventLoop],
         workers: NIOThreadPool, sizes: StateSizes, leaseClock: LeaseClock, timeouts: TimeoutCauses,
-        batches: any AnswerBatches, watching: Watching, authorization: CurrentAuthorization, tokens: any TokenScheme
+        batches: any AnswerBatches, watching: Watching, authorization: CurrentAuthorization, security: Security
     ) {
         let shared = Shared(
             node: node, limits: limits, sizes: sizes, leaseClock: leaseClock, timeouts: timeouts, workers: workers,
-            batches: batches, watching: watching, authorization: authorization, tokens: tokens)
+            batches: batches, watching: watching, authorization: authorization, security: security)
         self.shared = shared
         memberID = node.options.id
         self.clusterID = clusterID
@@ -112,6 +102,9 @@ package final class LocalStore: Sendable {
 
     private var node: RaftNode<KeyValueMachine> { shared.node }
     package var limits: Limits { shared.limits }
+    package var security: Security { shared.security }
+    /// Whether users are enabled.
+    package var hasUsers: Bool { shared.authorization.revision != 0 }
 
     /// The client of one of the server's event loops.
     package func client(on eventLoop: any EventLoop) -> StoreClient { clients[eventLoop] }

@@ -29,6 +29,10 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
     private var judgedRevision: UInt64 = 0
     private var loop: WatchLoop!
     private var calls: [ObjectIdentifier: any LongCall] = [:]
+    /// What those of the calls hold that count as a watch.
+    private var reservations: [ObjectIdentifier: AnyObject] = [:]
+    /// Its owner, which sets it.
+    unowned var client: StoreClient!
     private var leaderCheck: RepeatedTask?
     private var checksWithoutLeader = 0
     /// Long pieces of the arena that was sent from last: one copy serves all that get them.
@@ -86,15 +90,18 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
     package func close(_ stream: WatchStream) { loop.close(stream) }
 
     /// The stream hears whether there is a watcher before it hears anything else of it.
-    package func create(_ request: WatchRequest, on stream: WatchStream, as caller: Caller) {
-        do throws(RequestError) {
-            // That a start is none is said first, as in etcd.
-            if request.start.rawValue >= 0 { try permits.permit(for: caller).require { $0.mayRead(request.range) } }
-        } catch {
-            return loop.deny(error, on: stream)
-        }
-        stream.owner = permits.owner(for: caller)
-        loop.create(request, on: stream)
+    /// - Parameter isCounted: false if the call that keeps the watcher counts already (``add(_:as:)``).
+    package func create(
+        _ request: WatchRequest, on stream: WatchStream, as caller: Caller, isCounted: Bool = true
+    ) throws(StoreError) {
+        let view = client.view(as: caller)
+        if isCounted { try view.requester?.admit() }
+        // That a start is none is said first, as in etcd.
+        guard request.start.rawValue >= 0 else { return loop.create(request, on: stream) }
+        try view.read(AuditAction("watch", request.range)) { $0.mayRead(request.range) }
+        let reservation = isCounted ? try view.requester?.reserveWatch() : nil
+        stream.owner = view.permit.user.map { .user($0) } ?? permits.owner(for: caller)
+        loop.create(request, on: stream, holding: reservation)
     }
 
     package func cancel(_ id: Int64, on stream: WatchStream) { loop.cancel(id, on: stream) }
@@ -117,7 +124,24 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
     // MARK: Calls that wait
 
     package func add(_ call: any LongCall) { calls[ObjectIdentifier(call)] = call }
-    package func remove(_ call: any LongCall) { calls[ObjectIdentifier(call)] = nil }
+
+    /// Adds a call that counts as one of the caller's watches until it is removed.
+    /// - Returns: false if the caller may have no more. Then the call was ended.
+    package func add(_ call: any LongCall, as caller: Caller) -> Bool {
+        do throws(StoreError) {
+            reservations[ObjectIdentifier(call)] = try client.requester(caller)?.reserveWatch()
+        } catch {
+            call.end(error)
+            return false
+        }
+        add(call)
+        return true
+    }
+
+    package func remove(_ call: any LongCall) {
+        calls[ObjectIdentifier(call)] = nil
+        reservations[ObjectIdentifier(call)] = nil
+    }
 
     func endAll() {
         for call in Array(calls.values) { call.end(.undecided(.stopped)) }

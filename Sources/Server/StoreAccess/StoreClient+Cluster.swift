@@ -8,9 +8,10 @@ package import Replica
 // What is about the members and not about keys.
 extension StoreClient {
     package func change(_ command: AlarmCommand, as caller: Caller, _ done: @escaping Done<AlarmOutcome> = { _ in }) {
-        let askAgain = { [self] in change(command, as: caller, done) }
-        guard let permit = rootPermit(for: caller, or: done, orElse: askAgain) else { return }
-        propose(command.payload, as: caller, by: permit, .alarm(done))
+        let done = observed(AuditAction(command), of: caller, done)
+        judge(caller, or: done, by: Self.root) { [self] permit in
+            propose(command.payload, as: caller, by: permit, .alarm(done))
+        }
     }
 
     /// Tells the cluster this member's name and client URLs.
@@ -23,8 +24,11 @@ extension StoreClient {
     /// Has a change of the members made.
     /// - Parameter done: with whether it was made; if not, the members are others than those that it was judged by.
     package func change(_ change: ConfigurationChange, as caller: Caller, _ done: @escaping Done<Bool>) {
-        let askAgain = { [self] in self.change(change, as: caller, done) }
-        guard rootPermit(for: caller, or: done, orElse: askAgain) != nil else { return }
+        let done = observed(AuditAction(change), of: caller, done)
+        judge(caller, or: done, by: Self.root) { [self] _ in propose(change, done) }
+    }
+
+    private func propose(_ change: ConfigurationChange, _ done: @escaping Done<Bool>) {
         let ticket = AwaitedReply<ReplicaResult>.ticket(on: eventLoop) { [shared] result in
             switch result {
             case .success(.membersChanged): done(.success(true))
@@ -40,20 +44,25 @@ extension StoreClient {
     package func transferLeadership(
         to member: NodeID?, timeout: TimeAmount, as caller: Caller, _ done: @escaping Done<TransferConclusion>
     ) {
-        guard rootPermit(for: caller, or: done) != nil else { return }
-        shared.node.transferLeadership(
-            to: member, ticket: ticket(done), timeoutNanoseconds: UInt64(max(0, timeout.nanoseconds)))
+        let done = observed(AuditAction("move-leader", [("id", member.map(AuditValue.member))]), of: caller, done)
+        judge(caller, or: done, by: Self.root) { [self] _ in
+            shared.node.transferLeadership(
+                to: member, ticket: ticket(done), timeoutNanoseconds: UInt64(max(0, timeout.nanoseconds)))
+        }
     }
 
     /// What this member knows as the leader, of the others' logs too.
     package func consensusStatus(as caller: Caller, _ done: @escaping Done<RaftCore.Status>) {
-        guard userPermit(for: caller, or: done) != nil else { return }
-        shared.node.status(ticket(done))
+        judge(caller, or: done, by: Self.anyUser) { [self] _ in shared.node.status(ticket(done)) }
     }
 
     /// Answers when the engine has everything that is applied now, durably.
     package func flush(as caller: Caller, _ done: @escaping Done<LogIndex>) {
-        guard rootPermit(for: caller, or: done) != nil else { return }
+        do throws(StoreError) {
+            try view(as: caller).requireRoot()
+        } catch {
+            return done(.failure(error))
+        }
         shared.node.flush(ticket(done))
     }
 

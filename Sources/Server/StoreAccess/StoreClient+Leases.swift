@@ -12,8 +12,13 @@ extension StoreClient {
     ///   - id: `.none` for any that is free.
     ///   - ttl: in seconds; it becomes ``LocalStore/Limits/leaseTTLMin`` where that is more.
     package func grant(_ id: LeaseID = .none, ttl: Int64, as caller: Caller, _ done: @escaping Done<LeaseGrant>) {
-        let askAgain = { [self] in grant(id, ttl: ttl, as: caller, done) }
-        guard let permit = userPermit(for: caller, or: done, orElse: askAgain) else { return }
+        let done = observed(AuditAction("lease grant", [("ttl", .number(ttl))]), of: caller, done)
+        judge(caller, or: done, by: Self.anyUser) { [self] in grant(id, ttl: ttl, as: caller, by: $0, done) }
+    }
+
+    private func grant(
+        _ id: LeaseID, ttl: Int64, as caller: Caller, by permit: Permit, _ done: @escaping Done<LeaseGrant>
+    ) {
         grant(ttl: ttl, growth: SpaceQuota.leaseBytes, done) { [self] in
             let chosen = id == .none ? Self.newLeaseID() : id
             propose(.grant(chosen, ttl: max(ttl, shared.limits.leaseTTLMin)), as: caller, by: permit) {
@@ -23,7 +28,8 @@ extension StoreClient {
                     guard case .granted(let lease) = outcome.result else { preconditionFailure("no grant's answer") }
                     done(.success(LeaseGrant(lease: lease, revision: outcome.revision)))
                 // An id that nobody asked for is taken: another one.
-                case .failure(.refused(.leaseExists)) where id == .none: grant(ttl: ttl, as: caller, done)
+                case .failure(.refused(.leaseExists)) where id == .none:
+                    grant(id, ttl: ttl, as: caller, by: permit, done)
                 case .failure(let error): done(.failure(error))
                 }
             }
@@ -35,34 +41,26 @@ extension StoreClient {
     /// - Parameter transaction: made anew for each id that is tried.
     package func grant(
         ttl: Int64, size: Int = 0, as caller: Caller, with transaction: @escaping (LeaseID) -> Transaction,
-        _ done: @escaping Done<(lease: Lease?, answer: TransactionAnswer)>
+        _ done: @escaping Done<LeasedTransaction>
     ) {
         let id = Self.newLeaseID()
         let first = transaction(id)
+        let answer: Done<LeasedTransaction> = observed(AuditAction(first), size: size, of: caller) { [self] result in
+            guard case .failure(.refused(.leaseExists)) = result else { return done(result) }
+            grant(ttl: ttl, size: size, as: caller, with: transaction, done)
+        }
         do throws(RequestError) {
             try first.validate()
         } catch {
-            return done(.failure(.refused(error)))
+            return answer(.failure(.refused(error)))
         }
-        let askAgain = { [self] in grant(ttl: ttl, size: size, as: caller, with: transaction, done) }
-        let asked = permit(for: caller, or: done, orElse: askAgain) { permit throws(RequestError) in
+        judge(caller, or: answer) { permit throws(RequestError) in
             try permit.require { $0.allow(first) }
-        }
-        guard let permit = asked else { return }
-        guard size <= shared.limits.requestBytesMax else { return done(.failure(.refused(.requestTooLarge))) }
-        grant(ttl: ttl, growth: SpaceQuota.growth(of: first) + SpaceQuota.leaseBytes, done) { [self] in
-            propose(.grantWith(id, ttl: max(ttl, shared.limits.leaseTTLMin), first), as: caller, by: permit) {
-                [self] result in
-                switch result {
-                case .success(let outcome):
-                    guard case .grantedWith(let lease, var answer) = outcome.result else {
-                        preconditionFailure("no grant's answer")
-                    }
-                    answer.revision = answer.revision ?? outcome.revision
-                    done(.success((lease, answer)))
-                case .failure(.refused(.leaseExists)):
-                    grant(ttl: ttl, size: size, as: caller, with: transaction, done)
-                case .failure(let error): done(.failure(error))
+        } then: { [self] permit in
+            guard size <= shared.limits.requestBytesMax else { return answer(.failure(.refused(.requestTooLarge))) }
+            grant(ttl: ttl, growth: SpaceQuota.growth(of: first) + SpaceQuota.leaseBytes, answer) { [self] in
+                propose(.grantWith(id, ttl: max(ttl, shared.limits.leaseTTLMin), first), as: caller, by: permit) {
+                    answer($0.map(LeasedTransaction.init))
                 }
             }
         }
@@ -84,9 +82,12 @@ extension StoreClient {
     package func revoke(
         _ id: LeaseID, ifOnly keys: [[UInt8]]? = nil, as caller: Caller, _ done: @escaping Done<Revision> = { _ in }
     ) {
+        revoke(id, keys, as: caller, observed(AuditAction("lease revoke", lease: id), of: caller, done))
+    }
+
+    private func revoke(_ id: LeaseID, _ keys: [[UInt8]]?, as caller: Caller, _ done: @escaping Done<Revision>) {
         var attached: [[UInt8]]?
-        let askAgain = { [self] in revoke(id, ifOnly: keys, as: caller, done) }
-        let asked = permit(for: caller, or: done, orElse: askAgain) { permit throws(RequestError) in
+        judge(caller, or: done) { permit throws(RequestError) in
             try permit.require { (rights) throws(RequestError) in
                 guard !rights.isRoot else { return true }
                 let seen = try self.attachedKeys(id)
@@ -94,24 +95,32 @@ extension StoreClient {
                 if seen.count <= LeaseCommandCodec.leasesMax { attached = seen }
                 return seen.allSatisfy { rights.mayWrite($0) }
             }
-        }
-        guard let permit = asked else { return }
-        propose(.revoke(id, ifOnly: keys ?? attached), as: caller, by: permit) { [self] result in
-            if keys == nil, case .success(let outcome) = result, outcome.result == .kept {
-                return revoke(id, as: caller, done)
+        } then: { [self] permit in
+            propose(.revoke(id, ifOnly: keys ?? attached), as: caller, by: permit) { [self] result in
+                if keys == nil, case .success(let outcome) = result, outcome.result == .kept {
+                    return revoke(id, nil, as: caller, done)
+                }
+                done(result.map(\.revision))
             }
-            done(result.map(\.revision))
         }
     }
 
-    /// Has a lease live its whole TTL from now on.
+    /// Has a lease live its whole TTL from now on. Renewals are many and change no key, so the audit log gets only
+    /// those that are refused.
     package func renew(_ id: LeaseID, as caller: Caller, _ done: @escaping Done<LeaseRenewal>) {
-        let askAgain = { [self] in renew(id, as: caller, done) }
-        let asked = permit(for: caller, or: done, orElse: askAgain) { permit throws(RequestError) in
+        guard shared.authorization.revision != 0 else { return renewals.renew(id, done) }
+        let refuse: Done<LeaseRenewal> = { [self] result in
+            if case .failure(let error) = result {
+                requester(caller)?.record(AuditAction("lease keep-alive", lease: id), failure: error)
+            }
+            done(result)
+        }
+        judge(caller, or: refuse) { [self] permit throws(RequestError) in
             try permit.requireUser()
             try requireAttaching(to: id, by: permit)
+        } then: { [self] _ in
+            renewals.renew(id, done)
         }
-        if asked != nil { renewals.renew(id, done) }
     }
 
     /// Whoever attaches a key to a lease, or keeps it alive, may write all keys that are attached to it.
@@ -143,6 +152,22 @@ extension StoreClient {
 package struct LeaseGrant: Sendable {
     package var lease: Lease
     package var revision: Revision
+}
+
+/// A transaction that came with a new lease.
+package struct LeasedTransaction: Sendable {
+    /// Nil if the transaction has attached no key to it.
+    package var lease: Lease?
+    package var answer: TransactionAnswer
+
+    init(_ outcome: LeaseOutcome) {
+        guard case .grantedWith(let lease, let answer) = outcome.result else {
+            preconditionFailure("no grant's answer")
+        }
+        self.lease = lease
+        self.answer = answer
+        self.answer.revision = answer.revision ?? outcome.revision
+    }
 }
 
 /// What a renewal came to.

@@ -1,4 +1,5 @@
 import Digests
+import Logging
 package import MVCC
 import NIOCore
 import NIOPosix
@@ -7,22 +8,24 @@ import Replica
 // Users and roles.
 extension StoreClient {
     package func change(_ command: AuthorizationCommand, as caller: Caller, _ done: @escaping Done<Revision>) {
-        let askAgain = { [self] in change(command, as: caller, done) }
-        guard let permit = rootPermit(for: caller, or: done, orElse: askAgain) else { return }
-        propose(command.payload, as: caller, by: permit, .authorization(done))
+        let done = observed(AuditAction(command), of: caller, done)
+        judge(caller, or: done, by: Self.root) { [self] permit in
+            propose(command.payload, as: caller, by: permit, .authorization(done))
+        }
     }
 
     /// Makes a hash of a password, where it holds up nobody.
     package func hash(_ password: String, _ done: @escaping Done<[UInt8]>) {
-        let cost = shared.limits.passwordHashCost
-        shared.passwords.work(on: eventLoop, { PasswordHash.make(password, cost: cost) }) { hash in
+        let cost = shared.security.passwords.cost
+        shared.security.passwords.work(on: eventLoop, { PasswordHash.make(password, cost: cost) }) { result in
             // The system's libcrypt can do without bcrypt; then there are no passwords.
-            done(hash.map { .success($0) } ?? .failure(.refused(.authenticationFailed)))
+            done(result.flatMap { hash in hash.map { .success($0) } ?? .failure(.refused(.authenticationFailed)) })
         }
     }
 
     /// Answers with a token for who knows the user's password.
-    package func authenticate(_ name: String, password: String, _ done: @escaping Done<String>) {
+    package func authenticate(_ name: String, password: String, as caller: Caller, _ done: @escaping Done<String>) {
+        let done = observed(AuditAction("login", [("name", .text(name))]), of: caller, done)
         read(as: .member) { [self] result in
             switch result {
             case .success(let view): authenticate(Array(name.utf8), password, in: view, done)
@@ -39,9 +42,11 @@ extension StoreClient {
         }
         let user = authorization.users[name]
         // Who does not exist, or has no password, is refused after the same time: names cannot be found out.
-        let hash = user.map(\.passwordHash).flatMap { $0.isEmpty ? nil : $0 } ?? shared.passwords.nobodysHash
-        shared.passwords.check(password, hash, of: name, on: eventLoop) { [self] isRight in
-            guard isRight, let user, !user.hasNoPassword else {
+        let hash = user.map(\.passwordHash).flatMap { $0.isEmpty ? nil : $0 } ?? shared.security.passwords.nobodysHash
+        shared.security.passwords.check(password, hash, of: name, on: eventLoop) { [self] result in
+            if case .failure(let error) = result { return done(.failure(error)) }
+            guard result == .success(true), let user, !user.hasNoPassword else {
+                shared.security.logger.warning("invalid authentication was requested", metadata: ["user": .name(name)])
                 return done(.failure(.refused(.authenticationFailed)))
             }
             withTokenKey(or: done) { [self] newest in
@@ -52,7 +57,7 @@ extension StoreClient {
                 done(
                     Swift.Result { () throws(StoreError) in
                         do throws(RequestError) {
-                            return try shared.tokens.token(for: user, in: newest)
+                            return try shared.security.tokens.token(for: user, in: newest)
                         } catch {
                             throw .refused(error)
                         }

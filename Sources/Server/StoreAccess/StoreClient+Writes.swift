@@ -10,43 +10,55 @@ extension StoreClient {
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, lease: LeaseID, flags: CommandCodec.PutFlags,
         size: Int, as caller: Caller, _ done: @escaping Done<PutAnswer>
     ) {
+        var operation: PutOperation {
+            PutOperation(key: Array(key), value: Array(value), lease: lease, ignoreValue: flags.contains(.ignoreValue))
+        }
+        let done = observed(AuditAction(operation), size: size, of: caller, done)
         if key.isEmpty { return done(.failure(.refused(.keyNotProvided))) }
         if flags.contains(.ignoreValue), !value.isEmpty { return done(.failure(.refused(.valueProvided))) }
         if flags.contains(.ignoreLease), lease != .none { return done(.failure(.refused(.leaseProvided))) }
-        let permit = permit(for: caller)
+        let permit = permits.permit(for: caller)
+        var payload = CommandCodec.encodePut(
+            key: key, value: value, lease: lease, flags: flags, prefixBytes: ProposalID.encodedBytes + 1,
+            spareBytes: permit.user.map(LoggedCommand.noteBytes) ?? 0)
+        payload[ProposalID.encodedBytes] = Command.kind.rawValue
+        let readsToo = flags.contains(.prevKV)
         do throws(RequestError) {
-            try permit.require { $0.mayPut(key, answeringWithPrevious: flags.contains(.prevKV)) }
+            // Nearly always it passes, and the key need not be copied for a second check.
+            try permit.require { $0.mayPut(key, answeringWithPrevious: readsToo) }
             try requireAttaching(to: lease, by: permit)
         } catch {
-            let (key, value) = (Array(key), Array(value))
-            return refuse(error, done) { [self] in
-                key.withUnsafeBytes { key in
-                    value.withUnsafeBytes { value in
-                        put(key: key, value: value, lease: lease, flags: flags, size: size, as: caller, done)
-                    }
-                }
+            return judge(caller, or: done) { [self, key = Array(key)] permit throws(RequestError) in
+                try permit.require { $0.mayWrite(key) && (!readsToo || $0.mayRead(key)) }
+                try requireAttaching(to: lease, by: permit)
+            } then: { [self, payload] permit in
+                put(payload, size: size, as: caller, by: permit, done)
             }
         }
+        put(payload, size: size, as: caller, by: permit, done)
+    }
+
+    private func put(
+        _ payload: consuming [UInt8], size: Int, as caller: Caller, by permit: Permit, _ done: @escaping Done<PutAnswer>
+    ) {
         guard size <= shared.limits.requestBytesMax else { return done(.failure(.refused(.requestTooLarge))) }
-        var payload = CommandCodec.encodePut(
-            key: key, value: value, lease: lease, flags: flags, prefixBytes: ProposalID.encodedBytes + 1)
-        payload[ProposalID.encodedBytes] = Command.kind.rawValue
         let growth = SpaceQuota.putOverheadBytes + size
         if shared.space.admits(growth) { return propose(payload, as: caller, by: permit, isTimed: true, .put(done)) }
-        findSpace(growth, or: done) { [self] in propose(payload, as: caller, by: permit, isTimed: true, .put(done)) }
+        let waiting = payload
+        findSpace(growth, or: done) { [self] in propose(waiting, as: caller, by: permit, isTimed: true, .put(done)) }
     }
 
     package func delete(
         _ operation: DeleteOperation, size: Int, as caller: Caller, _ done: @escaping Done<DeleteAnswer>
     ) {
+        let done = observed(AuditAction("delete", operation.range), size: size, of: caller, done)
         if operation.range.key.isEmpty { return done(.failure(.refused(.keyNotProvided))) }
-        let askAgain = { [self] in delete(operation, size: size, as: caller, done) }
-        let asked = permit(for: caller, or: done, orElse: askAgain) { permit throws(RequestError) in
+        judge(caller, or: done) { permit throws(RequestError) in
             try permit.require { $0.allow(operation) }
+        } then: { [self] permit in
+            guard size <= shared.limits.requestBytesMax else { return done(.failure(.refused(.requestTooLarge))) }
+            propose(Command.delete(operation).payload, as: caller, by: permit, isTimed: true, .delete(done))
         }
-        guard let permit = asked else { return }
-        guard size <= shared.limits.requestBytesMax else { return done(.failure(.refused(.requestTooLarge))) }
-        propose(Command.delete(operation).payload, as: caller, by: permit, isTimed: true, .delete(done))
     }
 
     /// Runs a transaction. One that only reads needs no place in the log.
@@ -57,30 +69,29 @@ extension StoreClient {
         _ transaction: Transaction, size: Int = 0, operationsMax: Int = Transaction.operationsMaxDefault,
         as caller: Caller, _ done: @escaping Done<TransactionAnswer>
     ) {
+        let isReadOnly = transaction.isReadOnly
+        let done = isReadOnly ? done : observed(AuditAction(transaction), size: size, of: caller, done)
         do throws(RequestError) {
             try transaction.validate(maxOperations: operationsMax)
         } catch {
             return done(.failure(.refused(error)))
         }
-        guard transaction.isReadOnly else {
-            let askAgain = { [self] in
-                self.transaction(transaction, size: size, operationsMax: operationsMax, as: caller, done)
-            }
-            let asked = permit(for: caller, or: done, orElse: askAgain) { permit throws(RequestError) in
-                try permit.require { $0.allow(transaction) }
-                for lease in transaction.leases { try requireAttaching(to: lease, by: permit) }
-            }
-            guard let permit = asked else { return }
+        if isReadOnly { return read(transaction, as: caller, done) }
+        judge(caller, or: done) { [self] permit throws(RequestError) in
+            try permit.require { $0.allow(transaction) }
+            guard case .rights = permit else { return }
+            for lease in transaction.leases { try requireAttaching(to: lease, by: permit) }
+        } then: { [self] permit in
             guard size <= shared.limits.requestBytesMax else { return done(.failure(.refused(.requestTooLarge))) }
-            guard transaction.hasPuts else {
-                return propose(
-                    Command.transaction(transaction).payload, as: caller, by: permit, isTimed: true, .transaction(done))
-            }
-            return withSpace(SpaceQuota.growth(of: transaction), or: done) { [self] in
+            func submit() {
                 propose(
                     Command.transaction(transaction).payload, as: caller, by: permit, isTimed: true, .transaction(done))
             }
+            if transaction.hasPuts { withSpace(SpaceQuota.growth(of: transaction), or: done, submit) } else { submit() }
         }
+    }
+
+    private func read(_ transaction: Transaction, as caller: Caller, _ done: @escaping Done<TransactionAnswer>) {
         func evaluate(in view: StoreView) {
             done(Swift.Result { () throws(StoreError) in try view.evaluate(transaction) })
         }
@@ -99,16 +110,14 @@ extension StoreClient {
         _ revision: Revision, physical: Bool = false, as caller: Caller, _ done: @escaping Done<Revision>
     ) {
         let command = Command.compact(Compaction(revision: revision, physical: physical))
-        let askAgain = { [self] in compact(revision, physical: physical, as: caller, done) }
-        guard let permit = rootPermit(for: caller, or: done, orElse: askAgain) else { return }
-        guard physical else {
-            return propose(command.payload, as: caller, by: permit, isTimed: true, .compaction(done))
+        let done = observed(AuditAction("compact", [("up_to", .number(revision.rawValue))]), of: caller, done)
+        let answer = Answer.compaction { [self] result in
+            guard physical, case .success(let now) = result else { return done(result) }
+            awaitEnd(ofCompaction: revision, now, done)
         }
-        propose(
-            command.payload, as: caller, by: permit, isTimed: true,
-            .compaction { [self] result in
-                if case .success(let now) = result { awaitEnd(ofCompaction: revision, now, done) } else { done(result) }
-            })
+        judge(caller, or: done, by: Self.root) { [self] permit in
+            propose(command.payload, as: caller, by: permit, isTimed: true, answer)
+        }
     }
 
     /// Rows go in bounded steps after the command was applied; this looks whether the last has been taken.

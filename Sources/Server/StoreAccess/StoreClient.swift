@@ -5,9 +5,9 @@ import RaftRuntime
 import Replica
 import Synchronization
 
-/// One event loop's way to this member's store: the only one that there is. What is asked for passes here in one order:
-/// who asks and what he may, the request's form, its size, the quota; then the replica decides it, or it is read; then
-/// it is counted.
+/// One event loop's way to this member's store, and the only one. A request passes these steps in order: the limits of
+/// its user and address (``admit(_:)``), its form, the caller's rights, its size, the quota. Then the replica decides
+/// it, or it is read. Last, it is counted and written to the audit log.
 ///
 /// Everything is asked for and answered on the event loop; an answer never comes before the call returns, unless it is
 /// a refusal. What is asked for in one round of the loop goes to the replica together, and what is answered together is
@@ -24,12 +24,12 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
     private var waitingReads = Slots<WaitingReads>()
     /// When this round's first request was handed in: one look at the clock serves the round.
     private var roundBegan: UInt64 = 0
-    /// Whether this member has everything that was acknowledged before the request that is judged now.
-    private var isUpToDate = false
+    private var lane: ClientLane<CommandProposal<KeyValueMachine>>
     private var writeSink: WriteSink!
     private var readSink: ReadSink!
     private(set) var renewals: LeaseRenewals!
-    private let permits: Permits
+    let permits: Permits
+    private let isObserving: Bool
     package let watches: LoopWatches
 
     /// Each kind of command has its own kind of answer.
@@ -49,6 +49,8 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
         var caller: Caller
         /// Zero: its time is not counted.
         var since: UInt64
+        /// In the lane; zero for the member's own work.
+        var cost: Int
     }
 
     private struct Reader {
@@ -64,58 +66,100 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
     init(eventLoop: any EventLoop, _ shared: LocalStore.Shared) {
         self.eventLoop = eventLoop
         self.shared = shared
-        permits = Permits(
-            current: shared.authorization, tokens: shared.tokens,
-            certificatesAreUsers: shared.limits.certificatesAreUsers)
+        permits = Permits(current: shared.authorization, security: shared.security)
+        isObserving = shared.security.isObserving
+        lane = ClientLane(shared.clientLoad)
         watches = LoopWatches(eventLoop: eventLoop, shared, permits)
         writeSink = WriteSink(self)
         readSink = ReadSink(self)
         renewals = LeaseRenewals(client: self)
+        watches.client = self
     }
 
     package var limits: LocalStore.Limits { shared.limits }
 
-    /// What the caller may do now. Most requests are judged by themselves; this is for what is not about keys.
-    package func permit(for caller: Caller) -> Permit { permits.permit(for: caller) }
+    // MARK: Limits, rights and audit
 
-    /// The same, if it allows what is asked for; if not, that is the answer.
-    /// - Parameter askAgain: see ``refuse(_:_:orElse:)``. Nil for what concerns this member alone.
-    func permit<Answer>(
-        for caller: Caller, or done: @escaping Done<Answer>, orElse askAgain: (() -> Void)? = nil,
-        _ check: (Permit) throws(RequestError) -> Void
-    ) -> Permit? {
-        let permit = permit(for: caller)
-        do throws(RequestError) {
-            try check(permit)
-            return permit
-        } catch {
-            refuse(error, done, orElse: askAgain)
+    /// Counts a client's request against the limits. A port calls it once for each request, before the handler, so that
+    /// a request of several steps is not cut off in the middle.
+    /// - Returns: nil if the request may go on.
+    package func admit(_ caller: Caller) -> StoreError? {
+        do throws(StoreError) {
+            try requester(caller)?.admit()
             return nil
+        } catch {
+            return error
         }
     }
 
-    func rootPermit<Answer>(
-        for caller: Caller, or done: @escaping Done<Answer>, orElse askAgain: (() -> Void)? = nil
-    ) -> Permit? {
-        permit(for: caller, or: done, orElse: askAgain) { permit throws(RequestError) in try permit.requireRoot() }
+    func requester(_ caller: Caller, _ permit: Permit? = nil) -> Requester? {
+        isObserving ? Requester(caller, permit ?? permits.permit(for: caller), shared.security) : nil
     }
 
-    func userPermit<Answer>(
-        for caller: Caller, or done: @escaping Done<Answer>, orElse askAgain: (() -> Void)? = nil
-    ) -> Permit? {
-        permit(for: caller, or: done, orElse: askAgain) { permit throws(RequestError) in try permit.requireUser() }
+    /// Puts the audit log and the count of bytes before the answer to a change. Without either, it returns `done`.
+    @inline(__always)
+    func observed<Answer: ObservedAnswer>(
+        _ action: @autoclosure () -> AuditAction, size: Int = 0, of caller: Caller, _ done: @escaping Done<Answer>
+    ) -> Done<Answer> {
+        guard let first = requester(caller) else { return done }
+        first.charge(bytes: size)
+        let action = shared.security.audit == nil ? .request : action()
+        return { [self] result in
+            // A member that was behind may not have known the token at first.
+            let later = first.user == nil && shared.authorization.revision != 0 ? requester(caller) : nil
+            let requester = later.flatMap { $0.user == nil ? nil : $0 } ?? first
+            do throws(StoreError) {
+                switch result {
+                case .failure(let error): requester.record(action, failure: error)
+                case .success(let answer):
+                    requester.charge(bytes: answer.pairBytes)
+                    try requester.record(action, outcome: answer.auditFields)
+                }
+            } catch {
+                return done(.failure(error))
+            }
+            done(result)
+        }
     }
 
-    /// Refuses a request, but not by users and roles that others have changed: this member may not know that yet.
-    /// - Parameter askAgain: makes the same request. It is called when the member has everything that was acknowledged
-    ///   before; if the request is not allowed then either, it is refused.
-    func refuse<Answer>(_ error: RequestError, _ done: @escaping Done<Answer>, orElse askAgain: (() -> Void)?) {
-        guard let askAgain, !isUpToDate else { return done(.failure(.refused(error))) }
+    typealias Check = (Permit) throws(RequestError) -> Void
+
+    static func root(_ permit: Permit) throws(RequestError) { try permit.requireRoot() }
+    static func anyUser(_ permit: Permit) throws(RequestError) { try permit.requireUser() }
+
+    /// Goes on if the caller's rights pass the check, and answers with the refusal otherwise.
+    ///
+    /// This member may not have applied the newest users and roles yet. So before it refuses, it catches up with the
+    /// cluster and checks again.
+    @inline(__always)
+    func judge<Answer>(
+        _ caller: Caller, or done: @escaping Done<Answer>, by check: @escaping Check,
+        then proceed: @escaping (Permit) -> Void
+    ) {
+        let permit = permits.permit(for: caller)
+        guard let refusal = Self.refusal(by: check, permit) else { return proceed(permit) }
+        // As in etcd, a bad token does not wait for a leader.
+        if refusal == .invalidAuthToken, shared.node.published.status.leader == nil {
+            return done(.failure(.refused(refusal)))
+        }
         read(as: .member) { [self] result in
-            if case .failure(let error) = result { return done(.failure(error)) }
-            isUpToDate = true
-            askAgain()
-            isUpToDate = false
+            switch result {
+            case .failure(let error): done(.failure(error))
+            case .success(let view):
+                let permit = permits.permit(for: caller, by: view.authorization)
+                guard let refusal = Self.refusal(by: check, permit) else { return proceed(permit) }
+                done(.failure(.refused(refusal)))
+            }
+        }
+    }
+
+    @inline(__always)
+    static func refusal(by check: Check, _ permit: Permit) -> RequestError? {
+        do throws(RequestError) {
+            try check(permit)
+            return nil
+        } catch {
+            return error
         }
     }
 
@@ -129,11 +173,14 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
 
     /// What this member has applied, at once. That may be behind what others have acknowledged.
     package func view(as caller: Caller) -> StoreView {
-        view(shared.node.published.view, as: caller)
+        var view = StoreView(shared.node.published.view, of: shared.node, by: .everything)
+        restrict(&view, to: caller)
+        return view
     }
 
-    private func view(_ state: ReplicaView, as caller: Caller) -> StoreView {
-        StoreView(state, of: shared.node, by: permits.permit(for: caller, by: state.authorization))
+    private func restrict(_ view: inout StoreView, to caller: Caller) {
+        view.permit = permits.permit(for: caller, by: view.authorization)
+        view.requester = requester(caller, view.permit)
     }
 
     // MARK: Batches
@@ -154,8 +201,30 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
         }
         schedule()
         let since = isTimed ? roundBegan : 0
-        let token = waitingWrites.insert(WaitingWrite(answer: answer, caller: caller, since: since))
-        proposals.append(CommandProposal(payload: payload, ticket: Ticket(sink: writeSink, token: token)))
+        let cost = if case .member = caller { 0 } else { payload.count + ClientLoad.overheadBytes }
+        let token = waitingWrites.insert(WaitingWrite(answer: answer, caller: caller, since: since, cost: cost))
+        let proposal = CommandProposal<KeyValueMachine>(payload: payload, ticket: Ticket(sink: writeSink, token: token))
+        if cost == 0 || lane.enter(cost: cost) { return proposals.append(proposal) }
+        let deadline = roundBegan + shared.node.options.requestTimeoutNanoseconds / 2
+        if !lane.hold(proposal, cost: cost, until: deadline) { shed(proposal) }
+    }
+
+    /// Lets held writes take the place of those that were answered.
+    private func releaseHeld(now: UInt64) {
+        while let (proposal, isLate) = lane.next(now: now) {
+            if isLate {
+                shed(proposal)
+            } else {
+                schedule()
+                proposals.append(proposal)
+            }
+        }
+    }
+
+    /// Refuses a write that the replica has not seen.
+    private func shed(_ proposal: CommandProposal<KeyValueMachine>) {
+        shared.failures.proposals.add(1, ordering: .relaxed)
+        waitingWrites.remove(proposal.ticket.token)?.answer.fail(.undecided(.tooManyRequests))
     }
 
     /// Users or roles have changed while a command was on its way, and it had no effect: what its caller may do now
@@ -215,8 +284,10 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
         let now = NIODeadline.now().uptimeNanoseconds
         // Most of a batch was handed in during one round.
         var (since, count) = (UInt64(0), 0)
+        var cost = 0
         for reply in replies {
             guard let waiting = waitingWrites.remove(reply.token) else { continue }
+            cost += waiting.cost
             if waiting.since != since {
                 shared.times.writes.record(now, since: since, count: count)
                 (since, count) = (waiting.since, 0)
@@ -231,6 +302,8 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
             }
         }
         shared.times.writes.record(now, since: since, count: count)
+        lane.finished(cost: cost)
+        releaseHeld(now: now)
         shared.batches.end(on: eventLoop)
     }
 
@@ -244,7 +317,7 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
                 // One for all: event loops share the counts of what is in it.
                 var view = StoreView(state, of: shared.node, by: .everything)
                 for reader in waiting.readers {
-                    view.permit = permits.permit(for: reader.caller, by: state.authorization)
+                    restrict(&view, to: reader.caller)
                     reader.done(.success(view))
                 }
             case .failure(let failure): for reader in waiting.readers { reader.done(.failure(.undecided(failure))) }

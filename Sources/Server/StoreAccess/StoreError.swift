@@ -9,4 +9,20 @@ package enum StoreError: Error, Hashable, Sendable {
     case undecided(RequestFailure)
     /// This member's own data cannot be read: it stops, and nothing more that it says can be trusted.
     case damaged
+    /// The caller's user or address has reached a limit. Nothing was done.
+    case overLimit(LimitExcess)
+    /// The audit log cannot be written, and the operator wants no answers without it. A write may have taken effect.
+    case unaudited
+}
+
+extension StoreError: CustomStringConvertible {
+    package var description: String {
+        switch self {
+        case .refused(let error): error.message
+        case .undecided(let failure): "\(failure)"
+        case .damaged: "this member's data is damaged"
+        case .overLimit(let excess): "\(excess)"
+        case .unaudited: "this member cannot write its audit log, and gives no answers; a write may have taken effect"
+        }
+    }
 }

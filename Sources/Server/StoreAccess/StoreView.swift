@@ -9,7 +9,8 @@ package struct StoreView: Sendable {
     package let cluster: ClusterView
     /// Which stops where the state cannot be read.
     private let node: RaftNode<KeyValueMachine>?
-    package internal(set) var permit: Permit
+    var permit: Permit
+    var requester: Requester?
     let authorization: Authorization?
 
     init(_ view: ReplicaView, of node: RaftNode<KeyValueMachine>, by permit: Permit) {
@@ -33,7 +34,9 @@ package struct StoreView: Sendable {
     package func requireUser() throws(StoreError) { try require { _ in true } }
 
     /// Goes on if the caller may read these keys: for what is not answered by reading them now.
-    package func requireReading(_ range: KeyRange) throws(StoreError) { try require { $0.mayRead(range) } }
+    package func requireReading(_ range: KeyRange) throws(StoreError) {
+        try require(AuditAction("watch", range)) { $0.mayRead(range) }
+    }
 
     /// The same view, if it is known who asks.
     package var known: Swift.Result<StoreView, StoreError> {
@@ -43,20 +46,30 @@ package struct StoreView: Sendable {
         }
     }
 
-    private func requireRoot() throws(StoreError) {
-        do throws(RequestError) {
-            try permit.requireRoot()
-        } catch {
-            throw .refused(error)
-        }
+    /// Goes on if the caller may do everything.
+    package func requireRoot() throws(StoreError) { try check(.request, StoreClient.root) }
+
+    private func require(
+        _ action: @autoclosure () -> AuditAction = .request, _ isAllowed: (Rights) -> Bool
+    ) throws(StoreError) {
+        try check(action()) { permit throws(RequestError) in try permit.require(isAllowed) }
     }
 
-    private func require(_ isAllowed: (Rights) -> Bool) throws(StoreError) {
-        do throws(RequestError) {
-            try permit.require(isAllowed)
-        } catch {
-            throw .refused(error)
-        }
+    /// The same for a read of keys, which the audit log may want even if it is allowed.
+    func read(_ action: @autoclosure () -> AuditAction, if isAllowed: (Rights) -> Bool) throws(StoreError) {
+        try require(action(), isAllowed)
+        try requester?.record(read: action(), at: revision)
+    }
+
+    private func check(_ action: @autoclosure () -> AuditAction, _ check: StoreClient.Check) throws(StoreError) {
+        guard let refusal = StoreClient.refusal(by: check, permit) else { return }
+        requester?.record(action(), failure: .refused(refusal))
+        throw .refused(refusal)
+    }
+
+    private func charged<Answer: ObservedAnswer>(_ answer: Answer) -> Answer {
+        requester?.charge(bytes: answer.pairBytes)
+        return answer
     }
 
     package var revision: Revision { state.revision }
@@ -67,9 +80,9 @@ package struct StoreView: Sendable {
     // MARK: Keys
 
     package func range(_ query: RangeQuery) throws(StoreError) -> RangeAnswer {
-        try require { $0.mayRead(query.range) }
+        try read(AuditAction("range", query.range)) { $0.mayRead(query.range) }
         do throws(ReadError) {
-            return try state.range(query)
+            return charged(try state.range(query))
         } catch {
             throw failure(error)
         }
@@ -77,9 +90,14 @@ package struct StoreView: Sendable {
 
     /// Hands over the pairs as they are read, and then says what there is to say beside them.
     package func range<V: RangeVisitor>(_ query: RangeQuery, into visitor: inout V) throws(StoreError) -> RangeSummary {
-        try require { $0.mayRead(query.range) }
+        try read(AuditAction("range", query.range)) { $0.mayRead(query.range) }
         do throws(ReadError) {
-            return try state.range(query, into: &visitor)
+            guard let requester else { return try state.range(query, into: &visitor) }
+            return try withUnsafeMutablePointer(to: &visitor) { visitor throws(ReadError) in
+                var counting = CountingVisitor(visitor: visitor)
+                defer { requester.charge(bytes: counting.bytes) }
+                return try state.range(query, into: &counting)
+            }
         } catch {
             throw failure(error)
         }
@@ -90,18 +108,25 @@ package struct StoreView: Sendable {
     package func forEachPair(
         in range: KeyRange, at revision: Revision = .latest, _ body: (BorrowedKeyValue) -> Bool
     ) throws(StoreError) {
-        try require { $0.mayRead(range) }
+        try read(AuditAction("range", range)) { $0.mayRead(range) }
+        var bytes = 0
+        defer { requester?.charge(bytes: bytes) }
         do throws(ReadError) {
-            try state.forEachPair(in: range, at: revision, body)
+            try state.forEachPair(in: range, at: revision) { pair in
+                bytes += pair.key.count + pair.value.count
+                return body(pair)
+            }
         } catch {
             throw failure(error)
         }
     }
 
     package func pair(_ key: [UInt8], at revision: Revision = .latest) throws(StoreError) -> KeyValue? {
-        try require { $0.mayRead(key) }
+        try read(AuditAction("range", KeyRange(key: key))) { $0.mayRead(key) }
         do throws(ReadError) {
-            return try state.pair(key, at: revision)
+            let pair = try state.pair(key, at: revision)
+            requester?.charge(bytes: pair?.byteCount ?? 0)
+            return pair
         } catch {
             throw failure(error)
         }
@@ -109,9 +134,12 @@ package struct StoreView: Sendable {
 
     /// Passes the changes of a key to `body`, the newest first, until `body` returns false.
     package func forEachVersion(of key: [UInt8], upTo last: Revision, _ body: (KeyVersion) -> Bool) throws(StoreError) {
-        try require { $0.mayRead(key) }
+        try read(AuditAction("history", KeyRange(key: key))) { $0.mayRead(key) }
         do throws(StateError) {
-            try state.forEachVersion(of: key, upTo: last, body)
+            try state.forEachVersion(of: key, upTo: last) { version in
+                requester?.charge(bytes: version.pair?.byteCount ?? 0)
+                return body(version)
+            }
         } catch {
             throw failure(.state(error))
         }
@@ -119,9 +147,10 @@ package struct StoreView: Sendable {
 
     /// A transaction that only reads.
     package func evaluate(_ transaction: Transaction) throws(StoreError) -> TransactionAnswer {
-        try require { $0.allow(transaction) }
+        // As in etcd, anybody may ask for nothing.
+        if transaction != Transaction() { try read(AuditAction(transaction)) { $0.allow(transaction) } }
         do throws(ReadError) {
-            return try state.evaluate(transaction)
+            return charged(try state.evaluate(transaction))
         } catch {
             throw failure(error)
         }
@@ -159,7 +188,7 @@ package struct StoreView: Sendable {
         } catch {
             throw failure(.state(error))
         }
-        try require { rights in keys.allSatisfy { rights.mayRead($0) } }
+        try require(AuditAction("lease keys", lease: id)) { rights in keys.allSatisfy { rights.mayRead($0) } }
         return keys
     }
 
@@ -216,6 +245,7 @@ package struct StoreView: Sendable {
 
     /// Of everything that members which have applied the same agree on. Never on an event loop.
     package func hashOfAll() throws(StoreError) -> UInt32 {
+        try requireRoot()
         do throws(StateError) {
             return try KeyValueMachine.hash(of: state)
         } catch {
@@ -227,7 +257,9 @@ package struct StoreView: Sendable {
     func hasFinishedCompaction(at revision: Revision) -> Bool { state.finishedCompactRevision >= revision }
 
     func snapshot() throws(StoreError) -> EtcdDatabaseSource {
-        try requireRoot()
+        try check(AuditAction("snapshot"), StoreClient.root)
+        // It holds all keys, so it is recorded even where reads are not.
+        try requester?.record(AuditAction("snapshot"), outcome: revision.auditFields)
         return EtcdDatabaseSource(state)
     }
 
@@ -240,5 +272,16 @@ package struct StoreView: Sendable {
             node?.fail(NodeFailure(part: .engine, reason: "\(error)"))
             return .damaged
         }
+    }
+}
+
+/// Counts the bytes on their way to another visitor. It points to that one, because a copy would copy its buffer.
+private struct CountingVisitor<Visitor: RangeVisitor>: RangeVisitor {
+    let visitor: UnsafeMutablePointer<Visitor>
+    var bytes = 0
+
+    mutating func visit(_ pair: BorrowedKeyValue) {
+        bytes += pair.key.count + pair.value.count
+        visitor.pointee.visit(pair)
     }
 }

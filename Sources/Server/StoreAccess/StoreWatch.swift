@@ -43,7 +43,11 @@ package final class StoreWatch: WatchOutlet {
         self.stream = stream
         var request = request
         request.wantsEncoded = false
-        watches.create(request, on: stream, as: caller)
+        do throws(StoreError) {
+            try watches.create(request, on: stream, as: caller, isCounted: false)
+        } catch {
+            tell(.refused)
+        }
     }
 
     /// Nothing is heard after this. To be called once the watch is not needed any more: it keeps itself alive.

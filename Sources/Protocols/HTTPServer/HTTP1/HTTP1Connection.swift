@@ -28,7 +28,7 @@ final class HTTP1Connection: ChannelDuplexHandler, RemovableChannelHandler, @unc
     private var isClosing = false
     /// A request waits because the server is not ready yet.
     private var isWaitingForOpening = false
-    private lazy var certificate = context.flatMap { TLSServer.subject(of: $0.channel) }
+    private lazy var client = context.map { RemoteClient($0.channel) }
     /// Where the next request is on its way through ``HTTPRouter/gate``.
     private var gate = Gate.free
     /// Completes when the last answer was passed to the socket.
@@ -208,7 +208,7 @@ final class HTTP1Connection: ChannelDuplexHandler, RemovableChannelHandler, @unc
         }
         let request = HTTPRequest(
             method: head.method.rawValue, target: head.uri, fields: head.headers.map { ($0.name, $0.value) },
-            certificate: certificate)
+            client: client)
         guard let passing = server.router.gate?(request, eventLoop) else { return request }
         gate = .taken
         timer.cancel()

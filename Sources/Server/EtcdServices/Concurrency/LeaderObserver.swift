@@ -20,7 +20,7 @@ final class LeaderObserver: GRPCStreamReceiver, LongCall {
         self.call = call
         self.store = store
         client = store.client(on: call.eventLoop)
-        client.watches.add(self)
+        _ = client.watches.add(self, as: call.caller)
     }
 
     var needsLeader: Bool { false }

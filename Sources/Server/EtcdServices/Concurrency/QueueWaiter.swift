@@ -57,7 +57,7 @@ final class QueueWaiter: LongCall, @unchecked Sendable {  // used on its event l
 
     /// - Parameter won: answers the call.
     func begin(_ won: @escaping @Sendable (Won) -> Void) {
-        client.watches.add(self)
+        guard client.watches.add(self, as: call.caller) else { return }
         task = client.run { [self] in
             defer { client.watches.remove(self) }
             do throws(StoreError) {

@@ -70,7 +70,7 @@ struct KeyOperations: Sendable {
         let client = store.client(on: eventLoop)
         if level == .stale { return done(.success(client.view(as: caller))) }
         guard status.leader != nil else { return done(.failure(.noLeaderKnown)) }
-        client.read(as: caller) { done($0.mapError(APIError.init)) }
+        client.read(as: caller) { done($0.mapError { APIError($0) }) }
     }
 
     /// A key's note, if it belongs to this version of the key.
@@ -78,6 +78,7 @@ struct KeyOperations: Sendable {
     ///   compacted already.)
     func note(of key: KeyValue, at revision: Revision, in view: StoreView) throws(StoreError) -> KeyNote {
         var note = KeyNote()
+        guard !key.key.starts(with: ReservedKeys.notes) else { return note }
         try view.forEachPair(in: KeyRange(key: KeyNote.key(of: key.key)), at: revision) { pair in
             if pair.modRevision == key.modRevision { note = KeyNote(decoding: pair.value) }
             return false

@@ -32,7 +32,7 @@ final class LongPoll: LongCall {
 
     func begin(_ level: ReadLevel) {
         guard open.enter() else { return call.fail(.tooManyRequests) }
-        client.watches.add(self)
+        guard client.watches.add(self, as: call.caller) else { return }
         call.request.cancellation.onCancel { [self] in letGo() }
         // A client that names a revision has already read something. So this member's own state is recent enough to
         // begin with.
@@ -122,7 +122,7 @@ final class LongPoll: LongCall {
                 fields: RevisionField.fields(seen) + [("x-martlet-event", "none")]))
     }
 
-    func end(_ error: StoreError) { finish(APIError.stopped.response) }
+    func end(_ error: StoreError) { finish(APIError(ofWait: error).response) }
 
     private func finish(_ response: HTTPResponse) {
         guard !isOver else { return }

@@ -109,9 +109,7 @@ extension AutoCompactor.World {
                 switch result {
                 // Compacted up to there already, or further: what was wanted.
                 case .success, .failure(.refused(.compacted)): done(nil)
-                case .failure(.refused(let error)): done(error.message)
-                case .failure(.undecided(let failure)): done("\(failure)")
-                case .failure(.damaged): done("this member's data is damaged")
+                case .failure(let error): done("\(error)")
                 }
             }
         }

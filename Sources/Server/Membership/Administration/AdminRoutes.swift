@@ -41,7 +41,7 @@ package struct AdminRoutes: Sendable {
         router.on(["GET"], MembersReport.path, members)
         let replace = store.only(.root, refusal: JoinRoutes.refusal) { request, eventLoop, respond in
             JoinRoutes.answer(request, ReplaceQuestion.self, respond) { question, respond in
-                joins.replace(question, on: eventLoop, respond)
+                joins.asked(by: request.caller).replace(question, on: eventLoop, respond)
             }
         }
         router.on(["POST"], "/admin/replace", replace)
@@ -132,7 +132,8 @@ package struct AdminRoutes: Sendable {
         } catch {
             return respond(AdminAnswer(error).response(since: began))
         }
-        joins.join(JoinQuestion(name: "", peerURLs: [url]), by: .another, on: eventLoop) { result in
+        joins.asked(by: request.caller).join(JoinQuestion(name: "", peerURLs: [url]), by: .another, on: eventLoop) {
+            result in
             switch result {
             case .success(let answer):
                 respond(AdminAnswer(results: .text(answer.memberID)).response(since: began))
@@ -171,6 +172,6 @@ package struct AdminRoutes: Sendable {
         } catch {
             return done(.failure(error))
         }
-        joins.remove(member.id, on: eventLoop) { result in done(result.map { member.id }) }
+        joins.asked(by: request.caller).remove(member.id, on: eventLoop) { result in done(result.map { member.id }) }
     }
 }

@@ -54,7 +54,7 @@ package struct JoinRoutes: Sendable {
                                     + #""host:port", "id": "name"}"#)))
                 }
                 let question = JoinQuestion(name: newcomer.id, peerURLs: [Self.url(newcomer.raftAddr)])
-                joins.join(question, by: .another, on: eventLoop, respond)
+                joins.asked(by: request.caller).join(question, by: .another, on: eventLoop, respond)
             }
         }
         router.on(["POST"], "/join", join)

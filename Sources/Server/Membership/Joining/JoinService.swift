@@ -33,6 +33,7 @@ package struct JoinService: Sendable {
     package static let urlsMax = 8
     /// How many may be looked for at a time: what clients ask for must not be a way to have this member dial around.
     static let dialsMax = 16
+    private var caller = Caller.member
     private let dials = DialCount()
 
     private var store: LocalStore { changes.store }
@@ -49,23 +50,25 @@ package struct JoinService: Sendable {
 
     /// Where there are users: a member that asks for itself is none. The cluster's token says that it belongs here.
     func refusal(of caller: Caller, showing shown: String?, on eventLoop: any EventLoop) -> JoinRefusal? {
-        do throws(RequestError) {
-            try store.client(on: eventLoop).permit(for: caller).requireRoot()
-            return nil
-        } catch {
-            guard let token, token.utf8.count >= Self.secretBytesMin else {
-                return JoinRefusal(
-                    .forbidden,
-                    "this cluster has users, and member \(name) was started without an --initial-cluster-token of at "
-                        + "least \(Self.secretBytesMin) bytes, by which it would know who belongs to it; ask another "
-                        + "member, or have root add this one (member add)")
-            }
-            guard let shown, HMAC.areEqual(Array(shown.utf8), Array(token.utf8)) else {
-                return JoinRefusal(
-                    .forbidden, "this cluster has users: a member shows its token to join it (--initial-cluster-token)")
-            }
-            return nil
+        let secret = token.flatMap { $0.utf8.count >= Self.secretBytesMin ? $0 : nil }
+        if let secret, let shown, HMAC.areEqual(Array(shown.utf8), Array(secret.utf8)) { return nil }
+        if (try? store.client(on: eventLoop).view(as: caller).requireRoot()) != nil { return nil }
+        guard secret != nil else {
+            return JoinRefusal(
+                .forbidden,
+                "this cluster has users, and member \(name) was started without an --initial-cluster-token of at "
+                    + "least \(Self.secretBytesMin) bytes, by which it would know who belongs to it; ask another "
+                    + "member, or have root add this one (member add)")
         }
+        return JoinRefusal(
+            .forbidden, "this cluster has users: a member shows its token to join it (--initial-cluster-token)")
+    }
+
+    /// The same service for an operator, whose rights count and whom the audit log names.
+    func asked(by caller: Caller) -> JoinService {
+        var service = self
+        service.caller = caller
+        return service
     }
 
     // MARK: Joining
@@ -299,7 +302,8 @@ package struct JoinService: Sendable {
         _ done: @escaping (Swift.Result<(view: ClusterView, id: NodeID), MemberChanges.Failure>) -> Void
     ) {
         changes.make(
-            MemberChanges.Attempt(eventLoop: eventLoop, deadline: changes.patience, judge: judge, done: done))
+            MemberChanges.Attempt(
+                eventLoop: eventLoop, deadline: changes.patience, judge: judge, caller: caller, done: done))
     }
 
     private func checkReady() throws(JoinRefusal) {

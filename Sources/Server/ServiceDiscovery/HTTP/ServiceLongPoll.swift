@@ -27,7 +27,7 @@ final class ServiceLongPoll: LongCall {
     var needsLeader: Bool { false }
 
     func begin(for time: TimeAmount) {
-        client.watches.add(self)
+        guard client.watches.add(self, as: call.caller) else { return }
         call.request.cancellation.onCancel { [self] in letGo() }
         if let index = query.index { return wait(after: index, for: time) }
         client.read(as: call.caller) { [self] result in
@@ -59,7 +59,7 @@ final class ServiceLongPoll: LongCall {
     func end(_ error: StoreError) {
         guard !isOver else { return }
         letGo()
-        call.fail(.stopped)
+        call.fail(APIError(ofWait: error))
     }
 
     private func letGo() {

@@ -100,7 +100,8 @@ package final class WatchLoop {
     }
 
     /// Creates a watcher, or reports why not. The stream gets this notice before any other about the watcher.
-    package func create(_ request: WatchRequest, on stream: WatchStream) {
+    /// - Parameter reservation: is released when the watcher ends.
+    package func create(_ request: WatchRequest, on stream: WatchStream, holding reservation: AnyObject? = nil) {
         guard !stream.isClosed, !hasFailed else { return }
         if watcherCount == 0 { begin() }
         defer { stopIfIdle() }
@@ -114,6 +115,7 @@ package final class WatchLoop {
         var next = request.start.rawValue > 0 ? request.start.rawValue : head.rawValue + 1
         if ignoresFutureStart { next = min(next, head.rawValue + 1) }
         let watcher = Watcher(request, id: id, stream: stream, next: next, floor: min(next - 1, head.rawValue))
+        watcher.reservation = reservation
         stream.watchers[id] = watcher
         watcherCount += 1
         stream.outlet.send(.created(id: id), at: head)
@@ -130,12 +132,6 @@ package final class WatchLoop {
         if stream.owesProgress { askForTurn() }
         stream.outlet.send(notice, at: newestView().revision)
         stopIfIdle()
-    }
-
-    /// Tells the stream that a watcher was not created, because its owner may not have it.
-    package func deny(_ reason: RequestError, on stream: WatchStream) {
-        guard !stream.isClosed else { return }
-        stream.outlet.send(.denied(id: nil, reason), at: newestView().revision)
     }
 
     /// Ends all watchers that there is a reason against.
@@ -310,9 +306,7 @@ package final class WatchLoop {
     private func endCompacted(_ cohort: Cohort, _ compactRevision: Revision) {
         for watcher in cohort.members where max(watcher.next, cohort.position + 1) < compactRevision.rawValue {
             if hidesCompaction { continue }
-            cohort.remove(watcher)
-            watcher.place = .gone
-            watcherCount -= 1
+            release(watcher)
             let stream = watcher.stream
             stream.watchers[watcher.id] = nil
             stream.outlet.send(.compacted(id: watcher.id, compactRevision: compactRevision), at: Revision(0))
@@ -390,6 +384,7 @@ package final class WatchLoop {
     private func release(_ watcher: Watcher) {
         leave(watcher)
         watcher.place = .gone
+        watcher.reservation = nil
         watcherCount -= 1
     }
 

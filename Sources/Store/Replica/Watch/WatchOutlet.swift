@@ -35,8 +35,8 @@ package enum WatchNotice: Hashable, Sendable {
     /// The watcher was not created.
     case refused(WatchRefusal)
     case cancelled(id: Int64)
-    /// Whoever watches may not, or not any more; no id: it was not created.
-    case denied(id: Int64?, RequestError)
+    /// The owner has lost the right to read these keys.
+    case denied(id: Int64, RequestError)
     /// The next events for this watcher were compacted.
     case compacted(id: Int64, compactRevision: Revision)
     case progress(id: Int64)

@@ -50,6 +50,8 @@ final class Watcher {
     /// earlier.
     var floor: Int64
     var place = Place.waiting
+    /// Counts the watcher against its client's limits.
+    var reservation: AnyObject?
     /// Whether it has received events since the last progress report.
     var hadEvents = false
 

@@ -43,6 +43,8 @@ package final class TokenSession: Sendable {
         self.renewal = renewal
     }
 
+    var isOver: Bool { Self.now > end.load(ordering: .relaxed) }
+
     /// - Returns: false if it is over.
     package func use() -> Bool {
         let now = Self.now

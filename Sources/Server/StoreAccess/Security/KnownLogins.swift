@@ -1,6 +1,7 @@
 import Digests
 import MVCC
 import NIOCore
+import Replica
 import Synchronization
 
 /// Those who show name and password with each request: they are compared once, and then known for as long as the token
@@ -23,9 +24,10 @@ final class KnownLogins: Sendable {
         key = (0..<32).map { _ in UInt8.random(in: .min ... .max, using: &random) }
     }
 
-    /// Stands for a name and a password.
-    func mark(_ name: String, _ password: String) -> [UInt8] {
-        HMAC.sha256(Array("\(name.utf8.count):\(name)\(password)".utf8), key: key)
+    /// Stands for a name and a password, until the user gets another one. (A JSON Web Token outlives that.)
+    func mark(_ name: String, _ password: String, in authorization: Authorization?) -> [UInt8] {
+        let hash = authorization?.users[Array(name.utf8)]?.passwordHash ?? []
+        return HMAC.sha256(Array("\(name.utf8.count):\(name)\(password)".utf8), key: key + hash)
     }
 
     subscript(mark: [UInt8]) -> Login? {
@@ -42,17 +44,19 @@ final class KnownLogins: Sendable {
 extension StoreClient {
     /// Answers with a token for who shows his password with each request. It is compared again only when the token's
     /// time is over.
-    package func knownToken(_ name: String, password: String, _ done: @escaping Done<String>) {
-        let mark = shared.logins.mark(name, password)
+    package func knownToken(_ name: String, password: String, as caller: Caller, _ done: @escaping Done<String>) {
+        let mark = shared.logins.mark(name, password, in: shared.authorization.authorization)
         switch shared.logins[mark] {
         case .token(let token)?:
-            if case .rights = permit(for: .client(GivenCredentials(token: token))) { return done(.success(token)) }
+            if permits.isValid(token: token) { return done(.success(token)) }
         case .compared(let answer)?: return answer.hop(to: eventLoop).assumeIsolated().whenSuccess(done)
         case nil: break
         }
+        // A comparison is expensive, so it counts as a request of its own.
+        if let refusal = admit(caller) { return done(.failure(refusal)) }
         let answer = eventLoop.makePromise(of: KnownLogins.Answer.self)
         shared.logins[mark] = .compared(answer.futureResult)
-        authenticate(name, password: password) { [shared] result in
+        authenticate(name, password: password, as: caller) { [shared] result in
             shared.logins[mark] = (try? result.get()).map { .token($0) }
             answer.succeed(result)
             done(result)

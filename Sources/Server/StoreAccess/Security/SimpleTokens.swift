@@ -2,6 +2,7 @@ import Digests
 import Encodings
 import Foundation
 package import MVCC
+import Synchronization
 
 /// Tokens that every member of the cluster can read, also after a restart, and that nobody has to keep: who it is,
 /// since when, and a signature (`--auth-token simple`).
@@ -10,9 +11,13 @@ package import MVCC
 /// voids all of them, because the key to sign with goes.
 ///
 ///     Base64 of: seconds since 1970 (8, big-endian) · signature (32) · name
-package struct SimpleTokens: TokenScheme {
+package final class SimpleTokens: TokenScheme {
     private let ttl: UInt64
     private static let signatureBytes = 32
+    /// The tokens in use on this member, by their signatures. A token that is used regularly outlives its first TTL
+    /// only through its session, so sessions must not depend on an event loop or on a revision of users and roles.
+    private let sessions = Mutex<[ArraySlice<UInt8>: TokenSession]>([:])
+    private static let sessionsMax = 100_000
 
     /// - Parameter ttl: in seconds. Each use on a member starts it anew there.
     package init(ttl: UInt64) { self.ttl = ttl }
@@ -37,8 +42,21 @@ package struct SimpleTokens: TokenScheme {
         let now = UInt64(Date().timeIntervalSince1970)
         // Another member's clock may be ahead.
         let age = now > since ? now - since : 0
-        guard age <= ttl else { return nil }
-        return (name, TokenSession(seconds: ttl - age, renewal: ttl))
+        return session(of: bytes[8..<(8 + Self.signatureBytes)], age: age).map { (name, $0) }
+    }
+
+    private func session(of signature: ArraySlice<UInt8>, age: UInt64) -> TokenSession? {
+        sessions.withLock { sessions in
+            if let session = sessions[signature], session.use() { return session }
+            guard age <= ttl else { return nil }
+            if sessions.count >= Self.sessionsMax {
+                sessions = sessions.filter { !$0.value.isOver }
+                if sessions.count >= Self.sessionsMax / 2 { sessions = [:] }
+            }
+            let session = TokenSession(seconds: ttl, renewal: ttl)
+            sessions[signature] = session
+            return session
+        }
     }
 
     private static func signature(_ time: [UInt8], _ user: User, _ authorization: Authorization) -> [UInt8] {

@@ -1,0 +1,72 @@
+import MVCC
+import TransportSecurity
+
+/// Who makes one request, for the limits and the audit log. It exists only if one of them is switched on.
+///
+/// It is a copy, because a request that was cancelled forgets its credentials, and may still take effect.
+final class Requester: Sendable {
+    let user: String?
+    let client: RemoteClient?
+    /// Nil for the member's own work.
+    let route: String?
+    private let security: LocalStore.Security
+    private let holders: [Limiter.Holder]
+
+    /// Nil for questions of DNS, which have no credentials, and have a rate limit of their own.
+    init?(_ caller: Caller, _ permit: Permit, _ security: LocalStore.Security) {
+        switch caller {
+        case .member: (client, route) = (nil, nil)
+        case .client(let credentials?): (client, route) = (credentials.client, credentials.route)
+        case .client(nil), .user: return nil
+        }
+        user = permit.user.flatMap { $0.isEmpty ? nil : String(decoding: $0, as: UTF8.self) }
+        self.security = security
+        holders = security.limiter?.holders(user: user, host: client?.host) ?? []
+    }
+
+    // MARK: Limits
+
+    /// Counts the request.
+    func admit() throws(StoreError) {
+        if security.audit?.isBlocking == true { throw .unaudited }
+        try limited { limiter throws(LimitExcess) in try limiter.admit(holders, on: client) }
+    }
+
+    func reserveWatch() throws(StoreError) -> AnyObject? {
+        try limited { limiter throws(LimitExcess) in try limiter.reserveWatch(for: holders) }
+    }
+
+    func charge(bytes: @autoclosure () -> Int) {
+        if !holders.isEmpty { security.limiter?.charge(bytes: bytes(), to: holders) }
+    }
+
+    private func limited<Value>(_ body: (Limiter) throws(LimitExcess) -> Value) throws(StoreError) -> Value? {
+        guard !holders.isEmpty, let limiter = security.limiter else { return nil }
+        do throws(LimitExcess) {
+            return try body(limiter)
+        } catch {
+            // Otherwise a client over its limit could still fill the disk.
+            if error.isNews { record(.request, failure: .overLimit(error)) }
+            throw .overLimit(error)
+        }
+    }
+
+    // MARK: Audit
+
+    /// Records what was done. It throws if the client must not get the answer.
+    func record(_ action: AuditAction, outcome: AuditFields = []) throws(StoreError) {
+        guard let audit = security.audit else { return }
+        audit.write(action, by: self, [("result", .text("ok"))] + outcome)
+        if route != nil, audit.isBlocking { throw .unaudited }
+    }
+
+    func record(read action: @autoclosure () -> AuditAction, at revision: Revision) throws(StoreError) {
+        guard route != nil, security.audit?.includesReads == true else { return }
+        try record(action(), outcome: revision.auditFields)
+    }
+
+    func record(_ action: AuditAction, failure: StoreError) {
+        let result = if case .undecided = failure { "unknown" } else { "refused" }
+        security.audit?.write(action, by: self, [("result", .text(result)), ("error", .text("\(failure)"))])
+    }
+}
