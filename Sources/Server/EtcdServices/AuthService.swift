@@ -71,7 +71,10 @@ package struct AuthService: Sendable {
         }
         // A hash that was made elsewhere counts where there is no password.
         guard request.password.isEmpty else { return withHash(of: request.password, for: call, change) }
-        change(to: Base64.decode(request.hashedPassword.utf8) ?? [])
+        if let hash = Base64.decode(request.hashedPassword.utf8) { return change(to: hash) }
+        guard call.isOfRoot(store) else { return }
+        // etcd's text for a hash that it cannot read.
+        call.finish(GRPCStatus(.unknown, "auth: authentication failed, password was given for no password user"))
     }
 
     /// Hashing takes long on purpose: only for those who may change users.

@@ -39,8 +39,9 @@ extension KeyRange {
     private func moved(from place: [UInt8], to other: [UInt8]) -> KeyRange {
         let start = other + key.dropFirst(place.count)
         switch end {
-        // A reserved key may have a note, too.
-        case .single: return KeyRange(key: start).judged
+        // A reserved key may have a note, too. Nothing nests deeper, and a client's key must not set the depth.
+        case .single where place == ReservedKeys.notes && !start.starts(with: place): return KeyRange(key: start).judged
+        case .single: return KeyRange(key: start)
         case .upTo(let end) where end.starts(with: place):
             return KeyRange(key: start, end: .upTo(other + end.dropFirst(place.count)))
         case .upTo(let end) where !other.isEmpty && end == Self.end(ofPrefix: place):

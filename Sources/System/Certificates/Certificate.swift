@@ -49,7 +49,9 @@ internal import Glibc
 
     private var commonName: String {
         let name = unsafe X509_get_subject_name(x509)
-        let index = unsafe X509_NAME_get_index_by_NID(name, NID_commonName, -1)
+        // Of several, the last one counts. Go reads it so, and with it etcd and many authorities.
+        var index: Int32 = -1
+        while case let next = unsafe X509_NAME_get_index_by_NID(name, NID_commonName, index), next >= 0 { index = next }
         guard index >= 0 else { return "" }
         let string = unsafe X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index))
         var text: UnsafeMutablePointer<UInt8>?
