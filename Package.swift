@@ -248,7 +248,7 @@ let package = Package(
         .target(
             name: "ServiceDiscovery",
             dependencies: [
-                "APISupport", "DNS", "Encodings", "HTTP2", "HTTPClient", "HTTPServer", "MVCC",
+                "TransportSecurity", "APISupport", "DNS", "Encodings", "HTTP2", "HTTPClient", "HTTPServer", "MVCC",
                 "MartletConfiguration", "RaftCore", "RaftRuntime", "Replica", "ServerProcess", "SocketSupport",
                 "StoreAccess", logging, nioCore, nioPosix,
             ], swiftSettings: settings),

@@ -293,10 +293,9 @@ struct ConfigurationErrorTests {
     }
 
     @Test(arguments: [
-        (["--discovery-user", "u"], "--discovery-user is not available yet: users "),
         (["--discovery=http://x"], "--discovery asks for a way to discover members that etcd has given up; "),
     ])
-    func `a flag of etcd that is not there yet is refused with the reason`(arguments: [String], expected: String) {
+    func `a flag of etcd that is not there is refused with the reason`(arguments: [String], expected: String) {
         #expect(message(arguments).hasPrefix(expected))
     }
 
@@ -354,9 +353,7 @@ struct ConfigurationErrorTests {
     }
 
     @Test func `the environment is checked like flags, and named in the error`() {
-        #expect(
-            message([], environment: ["ETCD_DISCOVERY_USER": "u"])
-                .hasPrefix("ETCD_DISCOVERY_USER is not available yet: users"))
+        #expect(message([], environment: ["ETCD_USER_LIMITS": "x=1"]).hasPrefix("ETCD_USER_LIMITS: "))
         #expect(
             message([], environment: ["MARTLET_MAX_TXN_OPS": "-1"])
                 == "MARTLET_MAX_TXN_OPS: \"-1\" is not a whole number of at least 0")

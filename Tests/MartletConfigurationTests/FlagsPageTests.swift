@@ -125,7 +125,6 @@ import Testing
             let reason: String
             switch flag.effect {
             case .refused(let advice): reason = "is refused: \(advice)"
-            case .notYet(let what): reason = "is not available yet: \(what)"
             case .set, .ignored: continue
             }
             let value = other(flag)

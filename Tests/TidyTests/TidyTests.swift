@@ -120,7 +120,7 @@ import Testing
             "StoreAccess",
         ],
         "ServiceDiscovery": [
-            "APISupport", "DNS", "Encodings", "HTTP2", "HTTPClient", "HTTPServer", "MVCC", "MartletConfiguration",
+            "TransportSecurity", "APISupport", "DNS", "Encodings", "HTTP2", "HTTPClient", "HTTPServer", "MVCC", "MartletConfiguration",
             "RaftCore", "RaftRuntime", "Replica", "ServerProcess", "SocketSupport", "StoreAccess",
         ],
         "Membership": [

@@ -11,9 +11,15 @@ package final class TLSClient: Sendable {
     }
 
     /// Shows no certificate, and trusts whom the system trusts.
-    package static let trustingSystem = {
-        do { return try TLSClient(TLSSettings()) } catch { fatalError("TLS without files: \(error)") }
-    }()
+    package static let trustingSystem = withoutFiles(trustsAnybody: false)
+    /// Shows no certificate, and verifies none.
+    package static let trustingAnybody = withoutFiles(trustsAnybody: true)
+
+    private static func withoutFiles(trustsAnybody: Bool) -> TLSClient {
+        var settings = TLSSettings()
+        settings.trustsAnybody = trustsAnybody
+        do { return try TLSClient(settings) } catch { fatalError("TLS without files: \(error)") }
+    }
 
     /// When the certificate that is shown ends, in seconds since 1970.
     package var certificateEnd: Int64? { files.contents.end }

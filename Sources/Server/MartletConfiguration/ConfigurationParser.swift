@@ -162,7 +162,6 @@ package struct ConfigurationParser {
             if Self.isDefault(setting.text, of: flag) { continue }
             switch flag.effect {
             case .set: break
-            case .notYet(let what): throw ConfigurationError("\(setting.source) is not available yet: \(what)")
             case .refused(let advice): throw ConfigurationError("\(setting.source) is refused: \(advice)")
             case .ignored(let reason): warnings.append("\(setting.source) has no effect here: \(reason)")
             }

@@ -122,6 +122,8 @@ package enum FirstMembers: Hashable, Sendable {
 package struct MeetingPlace: Hashable, Sendable {
     package var token = ""
     package var endpoints = ""
+    package var user = ""
+    package var password = ""
     package var dialTimeout = Duration.seconds(2)
     package var requestTimeout = Duration.seconds(5)
     package var keepAliveTime = Duration.seconds(2)

@@ -31,9 +31,6 @@ struct ServerFlag: Sendable {
     enum Effect: Sendable {
         /// Sets a value. Errors do not name the flag, because the parser adds it.
         case set(FlagValue.Setter)
-        /// etcd has this flag, and this server does not support it yet. Any value but the default is refused, with this
-        /// reason.
-        case notYet(String)
         /// etcd has this flag, and this server will not support it. Any value but the default is refused, with advice
         /// what to do instead.
         case refused(String)

@@ -432,7 +432,6 @@ enum ServerFlags {
 
     // MARK: How the members that a cluster begins with find each other
 
-    private static let noSecret = "users of the cluster where members meet; let it be one without"
     private static let discovery = [
         flag(
             "discovery-srv", .clustering, .text("domain", \.recordsDomain), default: "",
@@ -474,7 +473,12 @@ enum ServerFlags {
         flag(
             "discovery-cacert", .clustering, .text("path", \.meetingPlace.security.authoritiesFile), default: "",
             "The authorities that vouch for --discovery-endpoints."),
-        notYet("discovery-user", .clustering, noSecret), notYet("discovery-password", .clustering, noSecret),
+        flag(
+            "discovery-user", .clustering, .text("name", \.meetingPlace.user), default: "",
+            "The user at --discovery-endpoints."),
+        flag(
+            "discovery-password", .clustering, .text("password", \.meetingPlace.password), default: "",
+            "That user's password."),
         flag(
             "discovery", .clustering, .text("url", \.olderDiscovery), default: "",
             "The older way to discover members, which etcd 3.7 has no more: it is not there for a first start."),
@@ -656,13 +660,6 @@ extension ServerFlags {
     ) -> ServerFlag {
         ServerFlag(
             name: name, group: group, kind: value.kind, defaultText: defaultText, help: help, effect: .set(value.set))
-    }
-
-    private static func notYet(
-        _ name: String, _ group: ServerFlag.Group, default defaultText: String = "", boolean: Bool = false,
-        _ reason: String
-    ) -> ServerFlag {
-        unset(name, group, defaultText, boolean, .notYet(reason))
     }
 
     private static func refused(

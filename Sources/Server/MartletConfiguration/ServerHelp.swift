@@ -65,7 +65,7 @@ package enum ServerHelp {
 
             - **yes**: it does what it does in etcd.
             - **no effect**: it is taken, with a warning in the log; why nobody misses it is beside it.
-            - **refused**, **not yet**: the member does not start with it, and says why, unless it is given its default.
+            - **refused**: the member does not start with it, and says why, unless it is given its default.
 
 
             """
@@ -89,7 +89,6 @@ package enum ServerHelp {
         case .set: ("yes", flag.help)
         case .ignored(let reason): ("no effect", sentence(reason))
         case .refused(let advice): ("refused", sentence(advice))
-        case .notYet(let what): ("not yet", sentence(what))
         }
     }
 

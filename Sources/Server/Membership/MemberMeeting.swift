@@ -78,6 +78,7 @@ struct MemberMeeting: Sendable {
         options.keepAliveInterval = place.keepAliveTime
         options.keepAliveTimeout = place.keepAliveTimeout
         options.security = security
+        if !place.user.isEmpty { options.login = Login(user: place.user, password: place.password) }
         let client = EtcdClient(endpoints: endpoints, options: options)
         var finding: Finding?
         var lastNews = ""

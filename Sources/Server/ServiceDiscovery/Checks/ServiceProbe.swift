@@ -5,6 +5,7 @@ import MVCC
 import NIOCore
 import NIOPosix
 import SocketSupport
+import TransportSecurity
 
 /// One check of one instance. Whatever is at the other end, there is an outcome in time, and no more of its bytes are
 /// read than an answer may have.
@@ -23,10 +24,11 @@ enum ServiceProbe {
         let timer = eventLoop.scheduleTask(in: timeout) { outcome.succeed(late) }
         outcome.futureResult.whenComplete { _ in timer.cancel() }
         let place = HostAndPort(host: host, port: Int(port))
+        let security = check.tls.map { $0 == .verify ? TLSClient.trustingSystem : .trustingAnybody }
         switch check.kind {
         case .tcp: connect(place, timeout, eventLoop, outcome)
-        case .http(let path): askHTTP(path, place, timeout, eventLoop, outcome)
-        case .grpc(let service): askGRPC(service, place, timeout, eventLoop, outcome)
+        case .http(let path): askHTTP(path, place, security, timeout, eventLoop, outcome)
+        case .grpc(let service): askGRPC(service, place, security, timeout, eventLoop, outcome)
         }
         return outcome.futureResult
     }
@@ -47,12 +49,12 @@ enum ServiceProbe {
     // MARK: HTTP
 
     private static func askHTTP(
-        _ path: String, _ place: HostAndPort, _ timeout: TimeAmount, _ eventLoop: any EventLoop,
-        _ outcome: EventLoopPromise<Outcome>
+        _ path: String, _ place: HostAndPort, _ security: TLSClient?, _ timeout: TimeAmount,
+        _ eventLoop: any EventLoop, _ outcome: EventLoopPromise<Outcome>
     ) {
         let limits = HTTPClient.Limits(dialTimeout: timeout, timeout: timeout, bodyBytesMax: nil)
         let request = HTTPClient.Request(target: path, accept: "*/*", userAgent: "martlet-check")
-        HTTPClient.send(request, to: .init(place), limits: limits, on: eventLoop).whenComplete { result in
+        HTTPClient.send(request, to: .init(place, security: security), limits: limits, on: eventLoop).whenComplete { result in
             switch result {
             case .success(let answer) where (200..<300).contains(answer.status): outcome.succeed(.passed)
             case .success(let answer): outcome.succeed(.failed("HTTP status \(answer.status)"))
@@ -66,10 +68,11 @@ enum ServiceProbe {
     // MARK: gRPC
 
     private static func askGRPC(
-        _ service: String, _ place: HostAndPort, _ timeout: TimeAmount, _ eventLoop: any EventLoop,
-        _ outcome: EventLoopPromise<Outcome>
+        _ service: String, _ place: HostAndPort, _ security: TLSClient?, _ timeout: TimeAmount,
+        _ eventLoop: any EventLoop, _ outcome: EventLoopPromise<Outcome>
     ) {
         var options = GRPCClientConnection.Options()
+        options.security = security
         options.connectTimeout = timeout
         options.messageBytesMax = DiscoveryLimits.checkAnswerBytesMax
         let connecting = GRPCClientConnection.connect(

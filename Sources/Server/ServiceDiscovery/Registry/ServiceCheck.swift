@@ -9,10 +9,18 @@ struct ServiceCheck: Hashable, Sendable {
         case grpc(service: String)
     }
 
+    enum TLS: String, Sendable {
+        /// An authority that the leader's system trusts vouches for the instance's address.
+        case verify
+        case skipVerify = "skip-verify"
+    }
+
     var kind: Kind
     /// Nil: the instance's own. The address is the instance's in any case: a registration cannot have the cluster
     /// connect to somebody else (decision 0023).
     var port: UInt16?
+    /// Nil for clear text.
+    var tls: TLS?
     var intervalMilliseconds: Int64 = 10_000
     var timeoutMilliseconds: Int64 = 2_000
     /// Failures one after the other after which the instance is listed no more.
@@ -36,7 +44,7 @@ struct ServiceCheck: Hashable, Sendable {
 
 extension ServiceCheck: Codable {
     private static let fields = [
-        "type", "path", "service", "port", "interval", "timeout", "failures", "deregister_after",
+        "type", "path", "service", "port", "tls", "interval", "timeout", "failures", "deregister_after",
     ]
 
     package init(from decoder: any Decoder) throws {
@@ -73,6 +81,11 @@ extension ServiceCheck: Codable {
         }
         if path != nil, type != "http" { throw refuse("path", "only a check of the type http has one") }
         if service != nil, type != "grpc" { throw refuse("service", "only a check of the type grpc has one") }
+        if let mode: String = try object.value("tls") {
+            guard type != "tcp" else { throw refuse("tls", "only checks of the types http and grpc have it") }
+            tls = TLS(rawValue: mode)
+            if tls == nil { throw refuse("tls", "it is verify or skip-verify, not \"\(mode)\"") }
+        }
         port = try object.number("port", atLeast: 1)
         intervalMilliseconds = try within(
             DiscoveryLimits.checkIntervalMilliseconds, try object.milliseconds("interval") ?? 10_000, "interval")
@@ -98,6 +111,7 @@ extension ServiceCheck: Codable {
         case .http(let path): try object.encode(path, forKey: JSONField("path"))
         case .grpc(let service): try object.encode(service, forKey: JSONField("service"))
         }
+        try object.encodeIfPresent(tls?.rawValue, forKey: JSONField("tls"))
         try object.encodeIfPresent(port, forKey: JSONField("port"))
         try object.encode(JSONReading.text(milliseconds: intervalMilliseconds), forKey: JSONField("interval"))
         try object.encode(JSONReading.text(milliseconds: timeoutMilliseconds), forKey: JSONField("timeout"))

@@ -44,6 +44,8 @@ struct ServiceRegisterCommand: AsyncParsableCommand {
             valueName: "service"))
     var checkGrpc: String?
     @Option(help: ArgumentHelp("The port to check, if it is another one.", valueName: "port")) var checkPort: UInt16?
+    @Option(help: ArgumentHelp("Check over TLS: verify the certificate, or skip-verify.", valueName: "mode"))
+    var checkTls: String?
     @Option(help: ArgumentHelp("How often it is checked. (default: 10s)", valueName: "duration"))
     var checkInterval: String?
     @Option(help: ArgumentHelp("How long a check may take. (default: 2s)", valueName: "duration"))
@@ -61,6 +63,7 @@ struct ServiceRegisterCommand: AsyncParsableCommand {
         var path: String?
         var service: String?
         var port: UInt16?
+        var tls: String?
         var interval: String?
         var timeout: String?
         var failures: Int?
@@ -107,7 +110,7 @@ struct ServiceRegisterCommand: AsyncParsableCommand {
             throw .badArguments("one check of an instance: --check-tcp, --check-http or --check-grpc")
         }
         guard kinds.count == 1 else {
-            let others = [checkInterval, checkTimeout, deregisterAfter, checkFailures.map(String.init)]
+            let others = [checkTls, checkInterval, checkTimeout, deregisterAfter, checkFailures.map(String.init)]
             guard others.allSatisfy({ $0 == nil }), checkPort == nil else {
                 throw .badArguments("which check? use --check-tcp, --check-http or --check-grpc")
             }
@@ -115,7 +118,7 @@ struct ServiceRegisterCommand: AsyncParsableCommand {
         }
         return Check(
             type: checkTcp ? "tcp" : checkHttp != nil ? "http" : "grpc", path: checkHttp, service: checkGrpc,
-            port: checkPort, interval: checkInterval, timeout: checkTimeout, failures: checkFailures,
+            port: checkPort, tls: checkTls, interval: checkInterval, timeout: checkTimeout, failures: checkFailures,
             deregister_after: deregisterAfter)
     }
 
