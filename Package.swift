@@ -298,7 +298,7 @@ let package = Package(
         .executableTarget(
             name: "martlet",
             dependencies: [
-                "MartletServer", "MartletConfiguration", "MartletClient", "EtcdAPI", "Encodings", "HTTPClient",
+                "Certificates", "MartletServer", "MartletConfiguration", "MartletClient", "EtcdAPI", "Encodings", "HTTPClient",
                 "TransportSecurity", argumentParser, logging, swiftProtobuf,
             ],
             swiftSettings: settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))],

@@ -19,7 +19,7 @@ struct Martlet: AsyncParsableCommand {
             """,
         version: "martlet Version: \(MartletVersion.martlet)",
         groupedSubcommands: [
-            CommandGroup(name: "Servers", subcommands: [ServeCommand.self, DevCommand.self]),
+            CommandGroup(name: "Servers", subcommands: [ServeCommand.self, DevCommand.self, CertsCommand.self]),
             CommandGroup(
                 name: "Keys and values",
                 subcommands: [

@@ -31,6 +31,10 @@ extension ServerConfiguration {
         guard !audit.path.isEmpty || audit == AuditOptions() else {
             throw ConfigurationError("the --audit-... flags have no effect without --audit-log; name its file")
         }
+        guard peerSecretFile == nil || peerAutoTLS && listenPeerURLs.allSatisfy(\.isSecure) else {
+            throw ConfigurationError(
+                "--peer-auto-tls-secret-file has no effect without --peer-auto-tls and https in --listen-peer-urls")
+        }
         guard clientSecurity.demandsCertificate || certificateUsers == [.commonName] else {
             throw ConfigurationError("--client-cert-user has no effect without --client-cert-auth; give both")
         }
@@ -46,7 +50,8 @@ extension ServerConfiguration {
                 risks.append("passwords and values reach \(url) in clear text")
             }
         }
-        for url in listenPeerURLs where !url.isLocal && !(url.isSecure && peerSecurity.isMutual) {
+        let knowsPeers = peerSecurity.isMutual || peerSecretFile != nil
+        for url in listenPeerURLs where !url.isLocal && !(url.isSecure && knowsPeers) {
             risks.append("anybody who reaches \(url) can act as a member")
         }
         guard !risks.isEmpty else { return nil }

@@ -86,6 +86,8 @@ package struct ServerConfiguration: Equatable, Sendable {
     /// Make a certificate that vouches for itself.
     package var autoTLS = false
     package var peerAutoTLS = false
+    /// With it, only members that have the same secret accept each other.
+    package var peerSecretFile: String?
     package var selfSignedYears = 1
 
     // HTTP

@@ -204,6 +204,9 @@ enum ServerFlags {
             "Make a certificate for members, and trust any: what is said is secret, and anybody who reaches the port "
                 + "may say it."),
         flag(
+            "peer-auto-tls-secret-file", .security, .value("path", \.peerSecretFile, FlagText.optional), default: "",
+            "With --peer-auto-tls: trust only members whose file holds the same random secret."),
+        flag(
             "self-signed-cert-validity", .security, .number("years", 1...100, \.selfSignedYears), default: "1",
             "How long the certificates of --auto-tls and --peer-auto-tls are good."),
         flag(

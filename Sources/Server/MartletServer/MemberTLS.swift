@@ -17,13 +17,16 @@ struct MemberTLS: Sendable {
     init(_ configuration: ServerConfiguration, logger: Logger) throws(ConfigurationError) {
         var (clientSide, peerSide) = (configuration.clientSecurity, configuration.peerSecurity)
         if configuration.autoTLS, configuration.hasSecureClients {
-            let pair = try SelfSignedPair(for: "client", configuration, logger: logger)
-            (clientSide.certificateFile, clientSide.keyFile) = (pair.certificateFile, pair.keyFile)
+            try AutomaticCertificate(for: "client", configuration).selfSigned(into: &clientSide, logger: logger)
         }
         if configuration.peerAutoTLS, configuration.hasSecurePeers {
-            let pair = try SelfSignedPair(for: "peer", configuration, logger: logger)
-            (peerSide.certificateFile, peerSide.keyFile) = (pair.certificateFile, pair.keyFile)
-            peerSide.trustsAnybody = true
+            let certificate = AutomaticCertificate(for: "peer", configuration)
+            if let path = configuration.peerSecretFile {
+                try certificate.signed(by: SecretFile.read(path, flag: "--peer-auto-tls-secret-file"), into: &peerSide)
+            } else {
+                try certificate.selfSigned(into: &peerSide, logger: logger)
+                peerSide.trustsAnybody = true
+            }
         }
         // What nobody asks for is not opened, as in etcd.
         if !configuration.hasSecureClients { clientSide = TLSSettings() }
@@ -66,56 +69,6 @@ extension TLSSettings {
             crl-file = \(revocationFile)
             """, "cipher-suites": .array(suites),
         ]
-    }
-}
-
-/// A certificate that vouches for itself, and its key, in the data directory: where etcd has them. They stay, so that
-/// clients may trust the file; a new one is made when it has ended.
-private struct SelfSignedPair {
-    let certificateFile: String
-    let keyFile: String
-
-    init(for whom: String, _ configuration: ServerConfiguration, logger: Logger) throws(ConfigurationError) {
-        let directory = URL(fileURLWithPath: configuration.dataDirectory).appendingPathComponent("fixtures/\(whom)")
-        let (certificate, key) = (
-            directory.appendingPathComponent("cert.pem"), directory.appendingPathComponent("key.pem")
-        )
-        (certificateFile, keyFile) = (certificate.path, key.path)
-        let now = Int64(Date().timeIntervalSince1970)
-        if FileManager.default.fileExists(atPath: key.path), let pem = try? Data(contentsOf: certificate),
-            let known = try? Certificate.read(pem: Array(pem)).first, known.end > now
-        {
-            return
-        }
-        let urls =
-            whom == "client"
-            ? configuration.listenClientURLs + configuration.advertiseClientURLs
-            : configuration.listenPeerURLs + configuration.initialAdvertisePeerURLs
-        let hosts = urls.filter { !$0.isEveryAddress && $0.socketPath == nil }.map(\.host)
-        var plan = CertificatePlan(
-            .listeningAlone, begin: now - 3_600, end: now + Int64(configuration.selfSignedYears) * 365 * 86_400)
-        plan.organization = "martlet"
-        plan.hosts = Set(hosts + ["localhost", "127.0.0.1", "::1"]).sorted()
-        do {
-            let pair = try plan.make()
-            try FileManager.default.createDirectory(
-                at: directory, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
-            // Never to be read by others, not even for a moment.
-            try? FileManager.default.removeItem(at: key)
-            guard
-                FileManager.default.createFile(
-                    atPath: key.path, contents: Data(pair.key), attributes: [.posixPermissions: 0o600])
-            else { throw CocoaError(.fileWriteUnknown) }
-            try Data(pair.certificate).write(to: certificate, options: .atomic)
-        } catch {
-            throw ConfigurationError("--auto-tls: no certificate can be made in \(directory.path): \(error)")
-        }
-        logger.info(
-            "made a certificate that vouches for itself",
-            metadata: [
-                "file": "\(certificate.path)", "hosts": "\(plan.hosts.joined(separator: ","))",
-                "ends": "\(UTCTime.text(plan.end))",
-            ])
     }
 }
 

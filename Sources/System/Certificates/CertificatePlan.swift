@@ -11,11 +11,15 @@ internal import CCrypto
         case listeningAlone
     }
 
+    package static let loopback = ["localhost", "127.0.0.1", "::1"]
+
     package var use: Use
     package var commonName = ""
     package var organization = ""
     /// Names and addresses of the machine.
     package var hosts: [String] = []
+    /// 32 bytes. The same seed gives the same key (Ed25519); without one, the key is random.
+    package var keySeed: [UInt8]?
     /// Seconds since 1970.
     package var begin: Int64
     package var end: Int64
@@ -39,7 +43,7 @@ internal import CCrypto
 
     /// - Parameter authority: who vouches for it; nil: it does by itself.
     package func make(signedBy authority: Pair? = nil) throws(CertificateError) -> Pair {
-        guard let key = unsafe Self.makeKey(), let x509 = unsafe X509_new() else {
+        guard let key = unsafe makeKey(), let x509 = unsafe X509_new() else {
             throw CertificateError("libcrypto makes no key")
         }
         defer {
@@ -77,7 +81,15 @@ internal import CCrypto
         for (kind, text) in try extensions {
             try certificate.add(kind, text, issuer: issuer)
         }
-        guard unsafe X509_sign(x509, issuerKey, EVP_sha256()) > 0 else {
+        if authority != nil {
+            guard unsafe X509_check_private_key(issuer.x509, issuerKey) == 1 else {
+                throw CertificateError("the authority's key belongs to another certificate")
+            }
+            // Strict verifiers demand it (RFC 5280 section 4.2.1.1), Python's since 3.13.
+            try certificate.add(NID_authority_key_identifier, "keyid,issuer", issuer: issuer)
+        }
+        // Without a digest, libcrypto takes the one that fits the key.
+        guard unsafe X509_sign(x509, issuerKey, nil) > 0 else {
             throw CertificateError("the certificate cannot be signed")
         }
         return Pair(
@@ -119,7 +131,8 @@ internal import CCrypto
 
     // MARK: Keys
 
-    private static func makeKey() -> OpaquePointer? {
+    private func makeKey() -> OpaquePointer? {
+        if let keySeed { return unsafe EVP_PKEY_new_raw_private_key(NID_ED25519, nil, keySeed, keySeed.count) }
         guard let context = unsafe EVP_PKEY_CTX_new_from_name(nil, "EC", nil) else { return nil }
         defer { unsafe EVP_PKEY_CTX_free(context) }
         var key: OpaquePointer?

@@ -26,6 +26,8 @@ struct DevCommand: AsyncParsableCommand {
                 + "20000, 30000 and so on above. (default: 2379)",
             valueName: "port"))
     var basePort: Int?
+    @Option(help: ArgumentHelp("Use mutual TLS, with the files that martlet certs has made here.", valueName: "path"))
+    var certs: String?
     @Option(help: ArgumentHelp("The program to run the members with, if not this one.", visibility: .hidden))
     var executable: String?
     @OptionGroup var place: DevPlace
@@ -36,7 +38,13 @@ struct DevCommand: AsyncParsableCommand {
         let signature = (try? String(contentsOfFile: signatureFile, encoding: .utf8)) ?? ""
         let found = DevPlan.found(in: signature)
         let plan = try DevPlan(
-            members: members ?? found?.members ?? 3, dataDirectory: path, basePort: basePort ?? found?.basePort ?? 2379)
+            members: members ?? found?.members ?? 3, dataDirectory: path, basePort: basePort ?? found?.basePort ?? 2379,
+            certificates: certs.map(CertificateFolder.init))
+        if let certs, let member = plan.members.first(where: { $0.certificates?.has($0.name) == false }) {
+            let name = member.index == 0 ? "" : " " + member.name
+            throw CommandFailure.failed(
+                "\(certs) has no certificate for \(member.name); martlet certs\(name) --dir \(certs) makes it")
+        }
         if !signature.isEmpty, signature != plan.signature { throw plan.mismatch(with: signature) }
         try? FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
         guard let directory = DevDirectory(path) else { throw Self.unusable(path) }

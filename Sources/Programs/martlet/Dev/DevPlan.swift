@@ -9,12 +9,15 @@ struct DevPlan: Equatable {
         let clientPort: Int
         var peerPort: Int { clientPort + 1 }
         let dataDirectory: String
+        /// Nil for clear text.
+        let certificates: CertificateFolder?
         var name: String { "m\(index + 1)" }
         /// The file with everything that the member logs.
         var logFile: String { dataDirectory + ".log" }
 
-        var clientURL: String { "http://127.0.0.1:\(clientPort)" }
-        var peerURL: String { "http://127.0.0.1:\(peerPort)" }
+        var scheme: String { certificates == nil ? "http" : "https" }
+        var clientURL: String { "\(scheme)://127.0.0.1:\(clientPort)" }
+        var peerURL: String { "\(scheme)://127.0.0.1:\(peerPort)" }
     }
 
     let members: [Member]
@@ -22,7 +25,7 @@ struct DevPlan: Equatable {
 
     /// The first member uses the base port. The others have the ports of etcd's Procfile: 20000 above it, 30000 above
     /// it, ...
-    init(members count: Int, dataDirectory: String, basePort: Int) throws(CommandFailure) {
+    init(members count: Int, dataDirectory: String, basePort: Int, certificates: CertificateFolder? = nil) throws(CommandFailure) {
         guard (1...Self.membersMax).contains(count) else {
             throw .badArguments("--members is \(count); use 1 to \(Self.membersMax), best an odd number")
         }
@@ -33,10 +36,12 @@ struct DevPlan: Equatable {
                 "--base-port is \(basePort), which leaves no ports for \(count) members; use 1 to \(most)")
         }
         self.dataDirectory = dataDirectory
+        // A cluster keeps its members' URLs, so the one with TLS is another cluster, with data of its own.
+        let suffix = certificates == nil ? "" : "-tls"
         members = (0..<count).map { index in
             Member(
                 index: index, clientPort: index == 0 ? basePort : basePort + 10_000 * (index + 1),
-                dataDirectory: "\(dataDirectory)/m\(index + 1)")
+                dataDirectory: "\(dataDirectory)/m\(index + 1)\(suffix)", certificates: certificates)
         }
     }
 
@@ -49,7 +54,7 @@ struct DevPlan: Equatable {
             "--initial-cluster", members.map { "\($0.name)=\($0.peerURL)" }.joined(separator: ","),
             "--initial-cluster-state", "new", "--initial-cluster-token", "martlet-dev",
             "--log-level", "info", "--log-format", "console", "--log-outputs", "stderr",
-        ]
+        ] + (member.certificates?.flags(ofMember: member.name) ?? [])
     }
 
     var endpoints: String { members.map { "127.0.0.1:\($0.clientPort)" }.joined(separator: ",") }
@@ -91,6 +96,7 @@ struct DevPlan: Equatable {
             : ready == members.count
                 ? "\(ready) members are" : "\(ready) of \(members.count) members are"
         let place = dataDirectory == Self.defaultDirectory ? "" : " --data-dir \(dataDirectory)"
+        let login = members[0].certificates.map { "\n  " + $0.environment(ofUser: "root") } ?? ""
         return """
             \(count) ready:
 
@@ -100,7 +106,7 @@ struct DevPlan: Equatable {
 
             In another terminal:
 
-              export ETCDCTL_ENDPOINTS=\(endpoints)
+              export ETCDCTL_ENDPOINTS=\(endpoints)\(login)
               \(program) put greeting hello
               \(program) get greeting      (or etcdctl)
 

@@ -1,4 +1,4 @@
-import EtcdAPI
+import HTTPClient
 import MartletClient
 
 /// What `martlet dev` asks its members.
@@ -66,24 +66,25 @@ enum DevQuestion {
 
     /// Whether a member answers a linearizable read, which needs a majority.
     static func isAnswered(by member: DevPlan.Member) async -> Bool {
-        await ask(member) { (client) throws(ClientError) in _ = try await client.get("health") } != nil
+        await page("/readyz/linearizable_read", of: member) != nil
     }
 
     private static func role(of member: DevPlan.Member) async -> String? {
-        let status = await ask(member) { (client) throws(ClientError) in try await client.status() }
-        return status.map { status in
-            status.leader == 0 ? "no leader" : status.leader == status.header.memberID ? "leader" : "follower"
-        }
+        guard let metrics = await page("/metrics", of: member) else { return nil }
+        if MetricsPage.value(of: "etcd_server_is_leader", in: metrics) == 1 { return "leader" }
+        return MetricsPage.value(of: "etcd_server_has_leader", in: metrics) == 1 ? "follower" : "no leader"
     }
 
-    private static func ask<Answer: Sendable>(
-        _ member: DevPlan.Member, _ body: (EtcdClient) async throws(ClientError) -> Answer
-    ) async -> Answer? {
-        var options = EtcdClient.Options()
-        options.timeout = patience
-        let client = EtcdClient(endpoints: [Endpoint(host: "127.0.0.1", port: member.clientPort)], options: options)
-        let answer = try? await body(client)
-        await client.shutdown()
-        return answer
+    /// Only pages that need no user: somebody may have enabled users.
+    private static func page(_ path: String, of member: DevPlan.Member) async -> String? {
+        let security = member.certificates.flatMap { folder in
+            try? GlobalOptions.security(
+                cacert: folder.certificate(CertificateFolder.authority), cert: folder.certificate(member.name),
+                key: folder.key(member.name))
+        }
+        let plain = Endpoint(host: "127.0.0.1", port: member.clientPort)
+        let endpoint = security == nil ? plain : plain.securedUnlessSaid
+        let answer = await endpoint.ask(path, timeout: patience, by: security)
+        return answer.flatMap { $0.status == 200 ? String(decoding: $0.body, as: UTF8.self) : nil }
     }
 }
