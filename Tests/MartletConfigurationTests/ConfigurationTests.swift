@@ -293,7 +293,7 @@ struct ConfigurationErrorTests {
     }
 
     @Test(arguments: [
-        (["--discovery=http://x"], "--discovery asks for a way to discover members that etcd has given up; "),
+        (["--discovery=http://x"], "--discovery asks for a way to discover members that etcd has given up; ")
     ])
     func `a flag of etcd that is not there is refused with the reason`(arguments: [String], expected: String) {
         #expect(message(arguments).hasPrefix(expected))

@@ -97,7 +97,8 @@ import Testing
         "EtcdAPI": ["ByteCodec"],
         "EtcdGateway": ["EtcdAPI", "HTTP2", "HTTPServer"],
         "StoreAccess": [
-            "Certificates", "MartletConfiguration", "TransportSecurity", "Digests", "Encodings", "MVCC", "PlatformPOSIX", "RaftCore", "RaftRuntime", "Replica", "SocketSupport",
+            "Certificates", "MartletConfiguration", "TransportSecurity", "Digests", "Encodings", "MVCC",
+            "PlatformPOSIX", "RaftCore", "RaftRuntime", "Replica", "SocketSupport",
         ],
         "ServerProcess": ["Encodings", "MartletConfiguration", "RaftRuntime", "TransportSecurity"],
         "EtcdErrors": ["EtcdAPI", "HTTP2", "MVCC", "RaftCore", "RaftRuntime", "StoreAccess"],
@@ -106,7 +107,8 @@ import Testing
             "StoreAccess",
         ],
         "APISupport": [
-            "TransportSecurity", "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC", "MartletConfiguration", "RaftRuntime",
+            "TransportSecurity", "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC", "MartletConfiguration",
+            "RaftRuntime",
             "Replica",
             "StoreAccess",
         ],
@@ -120,7 +122,8 @@ import Testing
             "StoreAccess",
         ],
         "ServiceDiscovery": [
-            "TransportSecurity", "APISupport", "DNS", "Encodings", "HTTP2", "HTTPClient", "HTTPServer", "MVCC", "MartletConfiguration",
+            "TransportSecurity", "APISupport", "DNS", "Encodings", "HTTP2", "HTTPClient", "HTTPServer", "MVCC",
+            "MartletConfiguration",
             "RaftCore", "RaftRuntime", "Replica", "ServerProcess", "SocketSupport", "StoreAccess",
         ],
         "Membership": [
@@ -129,7 +132,8 @@ import Testing
             "RaftRuntime", "Replica", "ServerProcess", "SocketSupport", "StoreAccess", "TransportSecurity",
         ],
         "Monitoring": [
-            "MartletConfiguration", "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer", "MVCC", "PeerTransportNIO",
+            "MartletConfiguration", "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer", "MVCC",
+            "PeerTransportNIO",
             "RaftCore", "RaftRuntime", "ServerProcess", "StoreAccess",
         ],
         "Console": [

@@ -70,10 +70,16 @@ enum ArgumentNormalization {
         let flag = String(argument[..<equals])
         let isByDefault = booleansByDefault.contains(flag) || isInteractive && flag == "--interactive"
         guard isByDefault || booleans.contains(flag) else { return argument }
-        switch argument[argument.index(after: equals)...] {
-        case "true", "1", "t", "T", "TRUE", "True": return flag
-        case "false", "0", "f", "F", "FALSE", "False": return isByDefault ? "--no-" + flag.dropFirst(2) : nil
-        default: return argument
+        guard let isOn = boolean(argument[argument.index(after: equals)...]) else { return argument }
+        return isOn ? flag : isByDefault ? "--no-" + flag.dropFirst(2) : nil
+    }
+
+    /// As Go reads it; nil for other words.
+    static func boolean(_ text: Substring) -> Bool? {
+        switch text {
+        case "true", "1", "t", "T", "TRUE", "True": true
+        case "false", "0", "f", "F", "FALSE", "False": false
+        default: nil
         }
     }
 }

@@ -121,6 +121,7 @@ package final class Gateway: Sendable {
     /// The metadata for the service: the client, the token, and the fields that the client marks for it.
     private func metadata(of request: HTTPRequest, on eventLoop: any EventLoop) -> [(String, String)] {
         var metadata: [(String, String)] = []
+        var tokens: [(String, String)] = []
         var bytes = 0
         for field in request.fields {
             var name = field.name.lowercased()
@@ -129,16 +130,23 @@ package final class Gateway: Sendable {
             } else if name != "authorization" {
                 continue
             }
+            let isPrintable = field.value.utf8.allSatisfy { $0 >= 0x20 && $0 < 0x7f }
+            if name == "authorization" || name == "token" {
+                // Never dropped: a bad token must fail, and not make way for the client's certificate.
+                let fits = isPrintable && field.value.utf8.count <= limits.tokenBytesMax
+                if !tokens.contains(where: { $0.0 == name }) { tokens.append((name, fits ? field.value : "")) }
+                continue
+            }
             // The client must not set the fields of gRPC and HTTP/2.
             guard !name.isEmpty, !name.hasPrefix(":"), !name.hasPrefix("grpc-"), !Self.ownFields.contains(name),
-                field.value.utf8.allSatisfy({ $0 >= 0x20 && $0 < 0x7f })
+                isPrintable
             else { continue }
             bytes += name.utf8.count + field.value.utf8.count
-            guard metadata.count < limits.metadataFieldsMax, bytes <= limits.metadataBytesMax else { break }
+            guard metadata.count < limits.metadataFieldsMax, bytes <= limits.metadataBytesMax else { continue }
             metadata.append((name, field.value))
         }
         if let client = request.client { metadata.append(loop(eventLoop).clients.field(for: client)) }
-        return metadata
+        return tokens + metadata
     }
 
     private static let ownFields: Set<String> = [

@@ -26,6 +26,8 @@ package struct GatewayLimits: Sendable {
     /// How many fields of a request are passed on to the service.
     package var metadataFieldsMax = 16
     package var metadataBytesMax = 4 << 10
+    /// A token comes on top of these. A longer one counts as invalid.
+    package var tokenBytesMax = 16 << 10
 
     package init() {}
 }

@@ -49,7 +49,10 @@ package struct AuthService: Sendable {
     private func addUser(_ call: GRPCCall, _ message: ByteBuffer) {
         guard let request: Etcdserverpb_AuthUserAddRequest = call.decode(message) else { return }
         let name = Array(request.name.utf8)
-        guard !name.isEmpty else { return call.finish(GRPCStatus(RequestError.userNameEmpty)) }
+        guard !name.isEmpty else {
+            if call.isOfRoot(store) { call.finish(GRPCStatus(RequestError.userNameEmpty)) }
+            return
+        }
         if request.options.noPassword {
             return change(.addUser(User(name: name, hasNoPassword: true)), for: call) {
                 (response: inout Etcdserverpb_AuthUserAddResponse, header) in response.header = header

@@ -12,7 +12,8 @@ enum ServerFlags {
     /// The flags are set in this order, so the first error is always the same.
     static let all: [ServerFlag] = Array(
         [
-            member, storage, clustering, logging, file, security, auth, audit, monitoring, tracing, features, corruption,
+            member, storage, clustering, logging, file, security, auth, audit, monitoring, tracing, features,
+            corruption,
             joining, discovery, services, older, passedOver,
         ].joined())
 
@@ -253,7 +254,7 @@ enum ServerFlags {
         flag(
             "client-cert-user", .auth, .value("rules", \.certificateUsers, CertificateUserRule.list), default: "cn:*",
             "Where a client's certificate has the user's name, with --client-cert-auth. The first rule that matches "
-                + "counts, and its star is the name: uri:spiffe://example.org/sa/*,dns:*.clients.example.org,cn:*"),
+                + "counts, and its star is the name (uri:spiffe://example.org/sa/*,dns:*.clients.example.org,cn:*)."),
     ]
 
     private static let audit = [
@@ -274,10 +275,10 @@ enum ServerFlags {
         flag(
             "user-limits", .audit, .value("rules", \.userLimits, ClientLimits.init(parsing:)), default: "",
             "What each user may ask of this member: requests and bytes per second, watches and connections at a "
-                + "time. Rules for single users may follow: requests=1000,bytes=10MiB;backup:bytes=1GiB;root:none"),
+                + "time. Rules for single users may follow (requests=1000,bytes=10MiB;backup:bytes=1GiB;root:none)."),
         flag(
             "address-limits", .audit, .value("rules", \.addressLimits, ClientLimits.init(parsingAddresses:)),
-            default: "", "The same for each IP address: connections=100,watches=1000;10.0.0.7:none"),
+            default: "", "The same for each IP address (connections=100,watches=1000;10.0.0.7:none)."),
     ]
 
     // MARK: Monitoring

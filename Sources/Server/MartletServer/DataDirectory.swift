@@ -1,4 +1,5 @@
 import Foundation
+import Logging
 package import MartletConfiguration
 import Membership
 import Platform
@@ -247,5 +248,18 @@ extension ConfigurationError {
             default: "the log in \(log) cannot be opened: \(error)"
             }
         self.init(sentence)
+    }
+}
+
+extension DataDirectory {
+    /// Martlet makes its directories private, but takes those that are there as they are (CVE-2020-15113).
+    static func warnIfOpenToOthers(_ configuration: ServerConfiguration, _ logger: Logger) {
+        for path in ["", "/fixtures/client", "/fixtures/peer"].map({ configuration.dataDirectory + $0 }) {
+            var status = stat()
+            guard stat(path, &status) == 0, status.st_mode & 0o077 != 0 else { continue }
+            logger.warning(
+                "other users have access to this directory; chmod 700 makes it private",
+                metadata: ["path": "\(path)", "mode": "\(String(status.st_mode & 0o777, radix: 8))"])
+        }
     }
 }

@@ -133,6 +133,7 @@ package final class Server: Sendable {
         let storeSecurity = try LocalStore.Security(configuration, logger: logger)
         // A directory in use says more than its ports in use; one that is not there yet is not made in vain.
         let existing = try DataDirectory.existing(configuration)
+        DataDirectory.warnIfOpenToOthers(configuration, logger)
         let tls = try MemberTLS(configuration, logger: logger)
         security = tls.dialling
         let certificates = CertificateWatch(tls, logger: logger)

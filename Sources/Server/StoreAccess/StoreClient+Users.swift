@@ -4,6 +4,7 @@ package import MVCC
 import NIOCore
 import NIOPosix
 import Replica
+import TransportSecurity
 
 // Users and roles.
 extension StoreClient {
@@ -26,16 +27,18 @@ extension StoreClient {
     /// Answers with a token for who knows the user's password.
     package func authenticate(_ name: String, password: String, as caller: Caller, _ done: @escaping Done<String>) {
         let done = observed(AuditAction("login", [("name", .text(name))]), of: caller, done)
+        let host: String? = if case .client(let credentials) = caller { credentials?.client?.host } else { nil }
         read(as: .member) { [self] result in
             switch result {
-            case .success(let view): authenticate(Array(name.utf8), password, in: view, done)
+            case .success(let view): authenticate(Array(name.utf8), password, from: host, in: view, done)
             case .failure(let error): done(.failure(error))
             }
         }
     }
 
     private func authenticate(
-        _ name: Authorization.UserName, _ password: String, in view: StoreView, _ done: @escaping Done<String>
+        _ name: Authorization.UserName, _ password: String, from host: String?, in view: StoreView,
+        _ done: @escaping Done<String>
     ) {
         guard let authorization = view.authorization, authorization.isEnabled else {
             return done(.failure(.refused(.authenticationDisabled)))
@@ -43,7 +46,7 @@ extension StoreClient {
         let user = authorization.users[name]
         // Who does not exist, or has no password, is refused after the same time: names cannot be found out.
         let hash = user.map(\.passwordHash).flatMap { $0.isEmpty ? nil : $0 } ?? shared.security.passwords.nobodysHash
-        shared.security.passwords.check(password, hash, of: name, on: eventLoop) { [self] result in
+        shared.security.passwords.check(password, hash, of: name, for: host, on: eventLoop) { [self] result in
             if case .failure(let error) = result { return done(.failure(error)) }
             guard result == .success(true), let user, !user.hasNoPassword else {
                 shared.security.logger.warning("invalid authentication was requested", metadata: ["user": .name(name)])

@@ -138,8 +138,10 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
     ) {
         let permit = permits.permit(for: caller)
         guard let refusal = Self.refusal(by: check, permit) else { return proceed(permit) }
-        // As in etcd, a bad token does not wait for a leader.
-        if refusal == .invalidAuthToken, shared.node.published.status.leader == nil {
+        // As in etcd, a token that is none does not wait for a leader.
+        if refusal == .invalidAuthToken, case .client(let credentials) = caller, let token = credentials?.token,
+            !shared.security.tokens.mayBecomeValid(token)
+        {
             return done(.failure(.refused(refusal)))
         }
         read(as: .member) { [self] result in

@@ -92,7 +92,8 @@ internal import Glibc
         defer { unsafe BN_free(number) }
         guard let text = unsafe BN_bn2hex(number) else { return "" }
         defer { unsafe CRYPTO_free(text, #file, #line) }
-        return unsafe String(cString: text)
+        // As Go prints it, for those who search logs.
+        return unsafe String(cString: text).lowercased().trimmingPrefix("0").description
     }
 }
 

@@ -93,7 +93,7 @@ struct GlobalOptions: ParsableArguments {
     }
 
     private var skipsVerification: Bool {
-        insecureSkipTlsVerify || ["1", "true"].contains(environment("INSECURE_SKIP_TLS_VERIFY"))
+        insecureSkipTlsVerify || boolean("INSECURE_SKIP_TLS_VERIFY") == true
     }
 
     /// The settings for endpoints with TLS; nil if no flag says anything about it.
@@ -124,7 +124,7 @@ struct GlobalOptions: ParsableArguments {
 
     /// Whether endpoints without a scheme use TLS: as in etcdctl, if any flag speaks of it.
     private var prefersTLS: Bool {
-        !insecureTransport || environment("INSECURE_TRANSPORT") == "false" || skipsVerification
+        !insecureTransport || boolean("INSECURE_TRANSPORT") == false || skipsVerification
             || [setting(cert, "CERT"), setting(key, "KEY"), setting(cacert, "CACERT")].contains { $0 != nil }
     }
 
@@ -152,6 +152,10 @@ struct GlobalOptions: ParsableArguments {
     func environment(_ name: String) -> String? {
         let environment = ProcessInfo.processInfo.environment
         return ["MARTLETCTL_", "ETCDCTL_"].lazy.compactMap { environment[$0 + name] }.first { !$0.isEmpty }
+    }
+
+    private func boolean(_ name: String) -> Bool? {
+        environment(name).flatMap { ArgumentNormalization.boolean($0[...]) }
     }
 
     func servers() throws(CommandFailure) -> [Endpoint] {
@@ -185,7 +189,7 @@ struct GlobalOptions: ParsableArguments {
         return format
     }
 
-    var prefersHex: Bool { hex || ["1", "true"].contains(environment("HEX")) }
+    var prefersHex: Bool { hex || boolean("HEX") == true }
 
     func timeout() throws(CommandFailure) -> Duration {
         try duration(commandTimeout ?? environment("COMMAND_TIMEOUT") ?? "5s", "--command-timeout")
@@ -244,7 +248,7 @@ struct GlobalOptions: ParsableArguments {
         options.login = login
         options.login?.whenNotEnabled = { Self.loginWarning }
         options.security = security
-        if debug || ["1", "true"].contains(environment("DEBUG")) { try printSettings(options) }
+        if debug || boolean("DEBUG") == true { try printSettings(options) }
         return EtcdClient(endpoints: endpoints, options: options)
     }
 

@@ -72,6 +72,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
         } catch {
             download.giveUp()
             switch error {
+            case .call(.etcd(let error)) where error != .authFailed:
+                throw CommandFailure(message: error.message, exitCode: CommandFailure.interruptedCode)
             case .call(let error): throw CommandFailure(error, timeout: limit ?? .zero)
             case .taking(let error): throw .failed(error.message)
             }

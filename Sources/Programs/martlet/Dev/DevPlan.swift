@@ -25,7 +25,9 @@ struct DevPlan: Equatable {
 
     /// The first member uses the base port. The others have the ports of etcd's Procfile: 20000 above it, 30000 above
     /// it, ...
-    init(members count: Int, dataDirectory: String, basePort: Int, certificates: CertificateFolder? = nil) throws(CommandFailure) {
+    init(members count: Int, dataDirectory: String, basePort: Int, certificates: CertificateFolder? = nil)
+        throws(CommandFailure)
+    {
         guard (1...Self.membersMax).contains(count) else {
             throw .badArguments("--members is \(count); use 1 to \(Self.membersMax), best an odd number")
         }

@@ -66,7 +66,7 @@ enum DevQuestion {
 
     /// Whether a member answers a linearizable read, which needs a majority.
     static func isAnswered(by member: DevPlan.Member) async -> Bool {
-        await page("/readyz/linearizable_read", of: member) != nil
+        await page("/readyz?exclude=data_corruption", of: member) != nil
     }
 
     private static func role(of member: DevPlan.Member) async -> String? {

@@ -206,9 +206,12 @@ final class HTTP1Connection: ChannelDuplexHandler, RemovableChannelHandler, @unc
         case .taken: return nil
         case .free: break
         }
-        let request = HTTPRequest(
+        var request = HTTPRequest(
             method: head.method.rawValue, target: head.uri, fields: head.headers.map { ($0.name, $0.value) },
             client: client)
+        if let token = WebSocketHandshake.token(in: head) {
+            request.fields.insert(("authorization", "Bearer " + token), at: 0)
+        }
         guard let passing = server.router.gate?(request, eventLoop) else { return request }
         gate = .taken
         timer.cancel()

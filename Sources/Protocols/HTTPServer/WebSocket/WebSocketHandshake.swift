@@ -13,10 +13,18 @@ enum WebSocketHandshake {
         head.headers[canonicalForm: name].contains { $0.lowercased() == token }
     }
 
+    /// A browser cannot set fields on a WebSocket. It names the protocols `Bearer, TOKEN` instead, as for etcd.
+    static func token(in head: HTTPRequestHead) -> String? {
+        guard isAsked(by: head) else { return nil }
+        let protocols = head.headers[canonicalForm: "sec-websocket-protocol"]
+        return protocols.count == 2 && protocols[0] == "Bearer" ? String(protocols[1]) : nil
+    }
+
     /// The header of the answer that accepts the WebSocket; nil if the request is invalid.
     static func agreement(to head: HTTPRequestHead, on channel: any Channel) -> EventLoopFuture<HTTPHeaders?> {
+        let chosen: HTTPHeaders = token(in: head) == nil ? [:] : ["Sec-WebSocket-Protocol": "Bearer"]
         let upgrader = NIOWebSocketServerUpgrader(
-            shouldUpgrade: { channel, _ in channel.eventLoop.makeSucceededFuture([:]) },
+            shouldUpgrade: { channel, _ in channel.eventLoop.makeSucceededFuture(chosen) },
             upgradePipelineHandler: { channel, _ in channel.eventLoop.makeSucceededVoidFuture() })
         return upgrader.buildUpgradeResponse(channel: channel, upgradeRequest: head, initialResponseHeaders: [:])
             .map { $0 }

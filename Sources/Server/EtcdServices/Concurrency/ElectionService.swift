@@ -95,7 +95,7 @@ package struct ElectionService: Sendable {
                 }
                 call.reply(serializing: V3electionpb_LeaderResponse(store.header(view.revision), first))
             } catch {
-                call.finish(GRPCStatus(error))
+                call.finish(GRPCStatus(ofLock: error))
             }
         }
     }

@@ -40,7 +40,7 @@ final class LeaderObserver: GRPCStreamReceiver, LongCall {
 
     func onCancel() { letGo() }
 
-    func end(_ error: StoreError) { end(GRPCStatus(error)) }
+    func end(_ error: StoreError) { end(GRPCStatus(ofLock: error)) }
 
     private func end(_ status: GRPCStatus) {
         guard !isOver else { return }

@@ -54,7 +54,8 @@ enum ServiceProbe {
     ) {
         let limits = HTTPClient.Limits(dialTimeout: timeout, timeout: timeout, bodyBytesMax: nil)
         let request = HTTPClient.Request(target: path, accept: "*/*", userAgent: "martlet-check")
-        HTTPClient.send(request, to: .init(place, security: security), limits: limits, on: eventLoop).whenComplete { result in
+        HTTPClient.send(request, to: .init(place, security: security), limits: limits, on: eventLoop).whenComplete {
+            result in
             switch result {
             case .success(let answer) where (200..<300).contains(answer.status): outcome.succeed(.passed)
             case .success(let answer): outcome.succeed(.failed("HTTP status \(answer.status)"))

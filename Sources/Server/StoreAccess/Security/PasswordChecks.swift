@@ -10,7 +10,7 @@ import Synchronization
 final class PasswordChecks: Sendable {
     private let failures = Mutex<[Authorization.UserName: Int]>([:])
     private let queue = OperationQueue()
-    private let waiting = Atomic(0)
+    private let waiting = Mutex(FairQueue<@Sendable (_ isDropped: Bool) -> Void>())
     private static let waitingMax = 1_024
     /// After this time in the queue, the client has given up.
     private static let waitMax = TimeAmount.seconds(10)
@@ -34,29 +34,29 @@ final class PasswordChecks: Sendable {
     }
 
     func work<Answer: Sendable>(
-        on eventLoop: any EventLoop, _ body: @escaping @Sendable () -> Answer,
+        for host: String? = nil, on eventLoop: any EventLoop, _ body: @escaping @Sendable () -> Answer,
         _ done: @escaping StoreClient.Done<Answer>
     ) {
-        guard waiting.load(ordering: .relaxed) < Self.waitingMax else {
-            return done(.failure(.undecided(.tooManyRequests)))
-        }
-        waiting.add(1, ordering: .relaxed)
         let done = NIOLoopBound(done, eventLoop: eventLoop)
         let deadline = NIODeadline.now() + Self.waitMax
-        queue.addOperation { [self] in
-            let result: Swift.Result<Answer, StoreError> =
-                NIODeadline.now() < deadline ? .success(body()) : .failure(.undecided(.tooManyRequests))
-            waiting.subtract(1, ordering: .relaxed)
-            eventLoop.execute { done.value(result) }
+        let dropped = waiting.withLock { waiting in
+            waiting.add(for: host, countMax: Self.waitingMax) { isDropped in
+                let result: Swift.Result<Answer, StoreError> =
+                    isDropped || NIODeadline.now() > deadline
+                    ? .failure(.undecided(.tooManyRequests)) : .success(body())
+                eventLoop.execute { done.value(result) }
+            }
         }
+        if let dropped { return dropped(true) }
+        queue.addOperation { [self] in waiting.withLock { $0.next() }?(false) }
     }
 
     func check(
-        _ password: String, _ hash: [UInt8], of name: Authorization.UserName, on eventLoop: any EventLoop,
-        _ done: @escaping StoreClient.Done<Bool>
+        _ password: String, _ hash: [UInt8], of name: Authorization.UserName, for host: String?,
+        on eventLoop: any EventLoop, _ done: @escaping StoreClient.Done<Bool>
     ) {
         let name = Array(name.prefix(Author.nameBytesMax))
-        work(on: eventLoop, { PasswordHash.matches(password, hash) }) { [self] result in
+        work(for: host, on: eventLoop, { PasswordHash.matches(password, hash) }) { [self] result in
             guard case .success(let isRight) = result else { return done(result) }
             guard !isRight else {
                 failures.withLock { $0[name] = nil }
@@ -70,5 +70,32 @@ final class PasswordChecks: Sendable {
             let delay = Self.delayMin * (1 << min(count - 1, Self.doublingsMax))
             eventLoop.assumeIsolated().scheduleTask(in: delay) { done(result) }
         }
+    }
+}
+
+/// Addresses take turns, so that one cannot keep the others from logging in. Of one address, the newest job goes first:
+/// its client is the most likely to be still waiting.
+private struct FairQueue<Job: Sendable> {
+    private var lines: [(host: String?, jobs: [Job])] = []
+
+    /// - Returns: the oldest job of the longest line, if one had to make room.
+    mutating func add(for host: String?, countMax: Int, _ job: Job) -> Job? {
+        if let place = lines.firstIndex(where: { $0.host == host }) {
+            lines[place].jobs.append(job)
+        } else {
+            lines.append((host, [job]))
+        }
+        guard lines.reduce(0, { $0 + $1.jobs.count }) > countMax,
+            let longest = lines.indices.max(by: { lines[$0].jobs.count < lines[$1].jobs.count })
+        else { return nil }
+        defer { if lines[longest].jobs.isEmpty { lines.remove(at: longest) } }
+        return lines[longest].jobs.removeFirst()
+    }
+
+    mutating func next() -> Job? {
+        guard !lines.isEmpty else { return nil }
+        var line = lines.removeFirst()
+        defer { if !line.jobs.isEmpty { lines.append(line) } }
+        return line.jobs.removeLast()
     }
 }

@@ -50,6 +50,7 @@ final class Permits {
     /// Requests come in runs from one connection, and a comparison is cheaper than a hash.
     private var lastToken: (token: String, known: KnownToken)?
     private var lastCertified: (client: RemoteClient, rights: Rights)?
+    private var warnedAt: UInt64?
 
     private struct KnownToken {
         var rights: Rights
@@ -146,9 +147,17 @@ final class Permits {
             }
             if tokens.count >= Self.cachedMax { tokens = [:] }
             tokens[token] = known
+            if known == nil { warnOfInvalidToken() }
         }
         lastToken = known.map { (token, $0) }
         return known?.rights
+    }
+
+    /// At most once a second, and never with the token.
+    private func warnOfInvalidToken() {
+        let now = TokenSession.now
+        if now != warnedAt { security.logger.warning("invalid auth token") }
+        warnedAt = now
     }
 
     private func rights(ofCertificate credentials: any Credentials) -> Rights? {

@@ -30,9 +30,7 @@ package final class SimpleTokens: TokenScheme {
     package func user(
         of token: String, in authorization: Authorization
     ) -> (name: Authorization.UserName, session: TokenSession)? {
-        guard !authorization.tokenKey.isEmpty, let bytes = Base64.decode(token.utf8, .forURLs),
-            bytes.count > 8 + Self.signatureBytes
-        else { return nil }
+        guard !authorization.tokenKey.isEmpty, let bytes = Self.decode(token) else { return nil }
         let time = Array(bytes[..<8])
         let name = Array(bytes[(8 + Self.signatureBytes)...])
         guard let user = authorization.users[name],
@@ -43,6 +41,13 @@ package final class SimpleTokens: TokenScheme {
         // Another member's clock may be ahead.
         let age = now > since ? now - since : 0
         return session(of: bytes[8..<(8 + Self.signatureBytes)], age: age).map { (name, $0) }
+    }
+
+    /// Its signature depends on replicated state, so only its form can be judged anywhere.
+    package func mayBecomeValid(_ token: String) -> Bool { Self.decode(token) != nil }
+
+    private static func decode(_ token: String) -> [UInt8]? {
+        Base64.decode(token.utf8, .forURLs).flatMap { $0.count > 8 + signatureBytes ? $0 : nil }
     }
 
     private func session(of signature: ArraySlice<UInt8>, age: UInt64) -> TokenSession? {

@@ -9,8 +9,15 @@ package protocol TokenScheme: Sendable {
         of token: String, in authorization: Authorization
     ) -> (name: Authorization.UserName, session: TokenSession)?
 
+    /// Whether a token that is invalid here may be valid at a member that has applied more of the log.
+    func mayBecomeValid(_ token: String) -> Bool
+
     /// A token for somebody who has shown his password.
     func token(for user: User, in authorization: Authorization) throws(RequestError) -> String
+}
+
+extension TokenScheme {
+    package func mayBecomeValid(_ token: String) -> Bool { false }
 }
 
 /// Nobody gets a token: users are known by their certificates (`--auth-token ""`).
