@@ -200,7 +200,8 @@ let package = Package(
         .target(
             name: "StoreAccess",
             dependencies: [
-                "Certificates", "MartletConfiguration", "TransportSecurity", logging, "Replica", "RaftRuntime", "RaftCore", "MVCC", "PlatformPOSIX", "SocketSupport", "Digests", "Encodings",
+                "Certificates", "MartletConfiguration", "TransportSecurity", logging, "Replica", "RaftRuntime",
+                "RaftCore", "MVCC", "PlatformPOSIX", "SocketSupport", "Digests", "Encodings",
                 nioCore, nioPosix,
             ], swiftSettings: settings),
         .target(
@@ -208,7 +209,9 @@ let package = Package(
             swiftSettings: settings),
         .target(
             name: "MartletConfiguration",
-            dependencies: ["Certificates", nioCore, "RaftCore", "Digests", "Encodings", "TransportSecurity", yams, tomlKit],
+            dependencies: [
+                "Certificates", nioCore, "RaftCore", "Digests", "Encodings", "TransportSecurity", yams, tomlKit,
+            ],
             swiftSettings: settings),
         .target(
             name: "ServerProcess",
@@ -229,7 +232,8 @@ let package = Package(
         .target(
             name: "APISupport",
             dependencies: [
-                "TransportSecurity", "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC", "MartletConfiguration", "RaftRuntime",
+                "TransportSecurity", "Certificates", "Encodings", "EtcdAPI", "HTTPServer", "MVCC",
+                "MartletConfiguration", "RaftRuntime",
                 "StoreAccess", nioCore,
             ], swiftSettings: settings),
         .target(
@@ -263,7 +267,8 @@ let package = Package(
         .target(
             name: "Monitoring",
             dependencies: [
-                "MartletConfiguration", "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer", "MVCC", "PeerTransportNIO",
+                "MartletConfiguration", "APISupport", "Encodings", "EtcdAPI", "EtcdErrors", "HTTP2", "HTTPServer",
+                "MVCC", "PeerTransportNIO",
                 "RaftCore", "ServerProcess", "StoreAccess", logging, nioCore,
             ], swiftSettings: settings),
         .target(
@@ -298,7 +303,8 @@ let package = Package(
         .executableTarget(
             name: "martlet",
             dependencies: [
-                "Certificates", "MartletServer", "MartletConfiguration", "MartletClient", "EtcdAPI", "Encodings", "HTTPClient",
+                "Certificates", "MartletServer", "MartletConfiguration", "MartletClient", "EtcdAPI", "Encodings",
+                "HTTPClient",
                 "TransportSecurity", argumentParser, logging, swiftProtobuf,
             ],
             swiftSettings: settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))],
@@ -391,11 +397,16 @@ let package = Package(
             name: "EtcdAPITests", dependencies: ["EtcdAPI", "TestSupport", swiftProtobuf], swiftSettings: settings),
         .testTarget(
             name: "StoreAccessTests",
-            dependencies: ["StoreAccess", "Digests", "Encodings", "MVCC", "RaftRuntime", "RaftCore", "Replica"],
+            dependencies: [
+                "MartletConfiguration", "TransportSecurity", nioCore, nioEmbedded, "StoreAccess", "Digests",
+                "Encodings", "MVCC", "RaftRuntime", "RaftCore", "Replica",
+            ],
             swiftSettings: settings),
         .testTarget(
             name: "MartletConfigurationTests",
-            dependencies: ["MartletConfiguration", "RaftCore", "Digests", "Encodings", "TransportSecurity"],
+            dependencies: [
+                "Certificates", "MartletConfiguration", "RaftCore", "Digests", "Encodings", "TransportSecurity",
+            ],
             swiftSettings: settings),
         .testTarget(
             name: "ServerProcessTests",
