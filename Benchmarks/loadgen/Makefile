@@ -1,13 +1,13 @@
 # Builds the load generator and the baseline probe into OUT (scripts/bench calls this).
 OUT ?= ../../.tools/bin
 CFLAGS ?= -O2 -g -std=gnu11 -Wall -Wextra -Werror -pthread
-NGHTTP2 := $(shell pkg-config --cflags --libs libnghttp2)
+LIBRARIES := $(shell pkg-config --cflags --libs libnghttp2 libssl libcrypto)
 
 all: $(OUT)/loadgen $(OUT)/baseline
 
 $(OUT)/loadgen: loadgen.c http2.c http2.h histogram.h protobuf.h Makefile
 	@mkdir -p $(OUT)
-	$(CC) $(CFLAGS) -o $@ loadgen.c http2.c $(NGHTTP2)
+	$(CC) $(CFLAGS) -o $@ loadgen.c http2.c $(LIBRARIES)
 
 $(OUT)/baseline: baseline.c histogram.h Makefile
 	@mkdir -p $(OUT)

@@ -3,11 +3,14 @@
 #include "http2.h"
 
 #include <errno.h>
+#include <openssl/err.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
+
+#include "protobuf.h"
 
 enum { frameData, frameHeaders, framePriority, frameReset, frameSettings, framePush, framePing, frameGoAway,
        frameWindow, frameContinuation };
@@ -62,13 +65,13 @@ static void frame32(struct connection *c, int type, uint32_t id, uint32_t value)
 void connection_open(struct connection *c, int descriptor, uint32_t streamsMax) {
     const struct handler *handler = c->handler;
     void *owner = c->owner;
-    const char *authority = c->authority, *timeout = c->timeout;
+    const char *authority = c->authority, *timeout = c->timeout, *token = c->token;
     const char *const *paths = c->paths;
     struct buffer in = c->in, out = c->out, block = c->block;
     uint64_t bytesIn = c->bytesIn, bytesOut = c->bytesOut;
     *c = (struct connection){.handler = handler, .owner = owner, .authority = authority, .timeout = timeout,
                              .paths = paths, .in = in, .out = out, .block = block, .bytesIn = bytesIn,
-                             .bytesOut = bytesOut};
+                             .bytesOut = bytesOut, .token = token};
     c->in.start = c->in.end = c->out.start = c->out.end = c->block.start = c->block.end = 0;
     c->descriptor = descriptor;
     c->sendWindow = c->peerInitialWindow = 65535;
@@ -80,7 +83,7 @@ void connection_open(struct connection *c, int descriptor, uint32_t streamsMax) 
     while (places < 4 * streamsMax) places *= 2;
     c->mask = places - 1;
     c->streams = calloc(places, sizeof *c->streams);
-    c->authorityAt = c->typeAt = c->teAt = -1;
+    c->authorityAt = c->typeAt = c->teAt = c->tokenAt = -1;
     for (int i = 0; i < methodsMax; i++) c->pathAt[i] = -1;
     if (!c->streams || nghttp2_hd_inflate_new(&c->inflater) != 0) abort();
 
@@ -93,8 +96,22 @@ void connection_open(struct connection *c, int descriptor, uint32_t streamsMax) 
     frame32(c, frameWindow, 0, ourWindow - 65535);
 }
 
+void connection_secure(struct connection *c, SSL_CTX *context, const char *address) {
+    BIO *in = BIO_new(BIO_s_mem()), *out = BIO_new(BIO_s_mem());
+    c->tls = SSL_new(context);
+    if (!in || !out || !c->tls || SSL_set_alpn_protos(c->tls, (const uint8_t *)"\2h2", 3) != 0 ||
+        X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(c->tls), address) != 1)
+        abort();
+    SSL_set_bio(c->tls, in, out);
+    SSL_set_verify(c->tls, SSL_VERIFY_PEER, NULL);
+    SSL_set_connect_state(c->tls);
+}
+
 void connection_close(struct connection *c) {
     if (!c->streams) return;
+    SSL_free(c->tls);
+    c->tls = NULL;
+    buffer_free(&c->sealed);
     close(c->descriptor);
     c->descriptor = -1;
     for (uint32_t i = 0; i <= c->mask; i++) {
@@ -133,8 +150,17 @@ static void forget(struct connection *c, struct stream *s) {
 
 // MARK: requests
 
+/// A string without Huffman's code (RFC 7541, 5.1 and 5.2).
+static void literal(struct connection *c, const char *text) {
+    size_t length = strlen(text), size = 1;
+    uint8_t head[12] = {(uint8_t)(length < 127 ? length : 127)};
+    if (length >= 127) size += put_varint(head + 1, length - 127);
+    buffer_append(&c->out, head, size);
+    buffer_append(&c->out, text, length);
+}
+
 /// One field: by its place in the dynamic table when it was sent before, else as a literal that enters the table
-/// (RFC 7541, 6.1 and 6.2). Lengths stay below 127, so that every length is one byte.
+/// (RFC 7541, 6.1 and 6.2). All fields together fit into the table, so that none is evicted.
 static void field(struct connection *c, int staticName, const char *name, const char *value, int *at) {
     if (c->mayIndex && *at >= 0) {
         uint8_t index = (uint8_t)(0x80 | (62 + c->inserts - 1 - *at));
@@ -152,14 +178,8 @@ static void field(struct connection *c, int staticName, const char *name, const 
         head[0] = 15, head[1] = (uint8_t)(staticName - 15), headSize = 2;
     }
     buffer_append(&c->out, head, headSize);
-    if (staticName == 0) {
-        uint8_t length = (uint8_t)strlen(name);
-        buffer_append(&c->out, &length, 1);
-        buffer_append(&c->out, name, length);
-    }
-    uint8_t length = (uint8_t)strlen(value);
-    buffer_append(&c->out, &length, 1);
-    buffer_append(&c->out, value, length);
+    if (staticName == 0) literal(c, name);
+    literal(c, value);
 }
 
 void connection_request(struct connection *c, struct stream *s, int method) {
@@ -176,12 +196,13 @@ void connection_request(struct connection *c, struct stream *s, int method) {
 
     frame_header(c, 0, frameHeaders, flagEndHeaders, s->id);
     size_t body = c->out.end - c->out.start;
-    uint8_t fixed[2] = {0x83, 0x86};  // :method POST, :scheme http
+    uint8_t fixed[2] = {0x83, c->tls ? 0x87 : 0x86};  // :method POST, :scheme https or http
     buffer_append(&c->out, fixed, 2);
     field(c, 4, ":path", c->paths[method], &c->pathAt[method]);
     field(c, 1, ":authority", c->authority, &c->authorityAt);
     field(c, 31, "content-type", "application/grpc", &c->typeAt);
     field(c, 0, "te", "trailers", &c->teAt);
+    if (c->token) field(c, 0, "token", c->token, &c->tokenAt);
     if (c->timeout) {
         bool may = c->mayIndex;
         int nowhere = -1;
@@ -334,6 +355,10 @@ static bool on_settings(struct connection *c, const uint8_t *p, size_t count, in
     frame_header(c, 0, frameSettings, flagAck, 0);
     retry_blocked(c);
     if (!c->settled) {
+        const uint8_t *protocol;
+        unsigned size = 0;
+        if (c->tls) SSL_get0_alpn_selected(c->tls, &protocol, &size);
+        if (c->tls && size == 0) return fail(c, "the server did not select h2 (ALPN)");
         c->settled = true;
         c->handler->ready(c);
     }
@@ -419,21 +444,10 @@ static bool on_frame(struct connection *c, int type, int flags, uint32_t id, con
     }
 }
 
-bool connection_read(struct connection *c) {
+/// Handles the frames that are complete with `got` more bytes.
+static bool on_bytes(struct connection *c, size_t got) {
     struct buffer *in = &c->in;
-    if (in->capacity < readSize) {
-        in->bytes = realloc(in->bytes, readSize);
-        if (!in->bytes) abort();
-        in->capacity = readSize;
-    }
-    ssize_t got = recv(c->descriptor, in->bytes + in->end, in->capacity - in->end, 0);
-    if (got == 0) return fail(c, "the server closed the connection");
-    if (got < 0) {
-        if (errno == EAGAIN || errno == EINTR) return true;
-        return fail(c, strerror(errno));
-    }
-    c->bytesIn += (uint64_t)got;
-    in->end += (size_t)got;
+    in->end += got;
     while (in->end - in->start >= frameHeaderSize) {
         const uint8_t *p = in->bytes + in->start;
         size_t length = (size_t)p[0] << 16 | (size_t)p[1] << 8 | p[2];
@@ -450,16 +464,63 @@ bool connection_read(struct connection *c) {
     return true;
 }
 
+/// Whether TLS, which did nothing, only waits for the server.
+static bool tls_waits(struct connection *c, int result) {
+    if (SSL_get_error(c->tls, result) == SSL_ERROR_WANT_READ) return true;
+    const char *reason = ERR_reason_error_string(ERR_peek_last_error());
+    ERR_clear_error();
+    return fail(c, reason ? reason : "the server ended TLS");
+}
+
+bool connection_read(struct connection *c) {
+    struct buffer *in = &c->in;
+    if (in->capacity < readSize) {
+        in->bytes = realloc(in->bytes, readSize);
+        if (!in->bytes) abort();
+        in->capacity = readSize;
+    }
+    ssize_t got = recv(c->descriptor, in->bytes + in->end, in->capacity - in->end, 0);
+    if (got == 0) return fail(c, "the server closed the connection");
+    if (got < 0) {
+        if (errno == EAGAIN || errno == EINTR) return true;
+        return fail(c, strerror(errno));
+    }
+    c->bytesIn += (uint64_t)got;
+    if (!c->tls) return on_bytes(c, (size_t)got);
+    if (BIO_write(SSL_get_rbio(c->tls), in->bytes + in->end, (int)got) != got) abort();
+    for (;;) {
+        int count = SSL_read(c->tls, in->bytes + in->end, (int)(in->capacity - in->end));
+        if (count <= 0) return tls_waits(c, count);
+        if (!on_bytes(c, (size_t)count)) return false;
+    }
+}
+
+/// Makes records of the handshake, and after it of what is queued.
+static bool seal(struct connection *c) {
+    int result = SSL_do_handshake(c->tls);
+    if (result > 0 && c->out.end > 0) {
+        result = SSL_write(c->tls, c->out.bytes, (int)c->out.end);  // memory takes all of it
+        if (result > 0) c->out.end = 0;
+    }
+    if (result <= 0 && !tls_waits(c, result)) return false;
+    uint8_t piece[ourFrameMax];
+    for (int count; (count = BIO_read(SSL_get_wbio(c->tls), piece, sizeof piece)) > 0;)
+        buffer_append(&c->sealed, piece, (size_t)count);
+    return true;
+}
+
 bool connection_flush(struct connection *c) {
-    while (c->out.end > c->out.start) {
-        ssize_t sent = send(c->descriptor, c->out.bytes + c->out.start, c->out.end - c->out.start, MSG_NOSIGNAL);
+    if (c->tls && !seal(c)) return false;
+    struct buffer *out = c->tls ? &c->sealed : &c->out;
+    while (out->end > out->start) {
+        ssize_t sent = send(c->descriptor, out->bytes + out->start, out->end - out->start, MSG_NOSIGNAL);
         if (sent < 0) {
             if (errno == EAGAIN || errno == EINTR || errno == ENOTCONN) return true;
             return fail(c, strerror(errno));
         }
         c->bytesOut += (uint64_t)sent;
-        c->out.start += (size_t)sent;
+        out->start += (size_t)sent;
     }
-    c->out.start = c->out.end = 0;
+    out->start = out->end = 0;
     return true;
 }

@@ -1,4 +1,4 @@
-// The client half of HTTP/2 that a load generator needs, and no more: cleartext with prior knowledge, many streams a
+// The client half of HTTP/2 that a load generator needs, and no more: in clear text or over TLS, many streams a
 // connection, flow control both ways. Requests cost a few dozen instructions, because every request to a method has
 // the same header block; answers are decoded in full (nghttp2's HPACK inflater), because the status is what counts.
 //
@@ -7,6 +7,7 @@
 #pragma once
 
 #include <nghttp2/nghttp2.h>
+#include <openssl/ssl.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -52,6 +53,10 @@ struct connection {
     struct buffer in, out;
     uint64_t bytesIn, bytesOut;
 
+    // TLS works on memory and not on the socket, so that a batch costs one system call, as in clear text.
+    SSL *tls;              // NULL: clear text
+    struct buffer sealed;  // records that wait for the socket
+
     struct stream **streams;  // by (id / 2) & mask: a free place is found by leaving ids out
     uint32_t mask, nextID;
 
@@ -65,7 +70,8 @@ struct connection {
     const char *authority;
     const char *const *paths;
     const char *timeout;  // grpc-timeout, or NULL
-    int inserts, authorityAt, typeAt, teAt, pathAt[methodsMax];
+    const char *token;    // of a user, or NULL
+    int inserts, authorityAt, typeAt, teAt, tokenAt, pathAt[methodsMax];
 
     nghttp2_hd_inflater *inflater;
     struct buffer block;  // a header block split over CONTINUATION frames
@@ -85,6 +91,8 @@ void buffer_free(struct buffer *);
 
 /// Takes a connected (or connecting), non-blocking socket and queues the preface.
 void connection_open(struct connection *, int descriptor, uint32_t streamsMax);
+/// Makes a connection that was just opened speak TLS, with a server whose certificate has this IP address.
+void connection_secure(struct connection *, SSL_CTX *, const char *address);
 void connection_close(struct connection *);
 
 /// Opens a stream with the method's headers; its body follows by `connection_send`.
@@ -98,4 +106,6 @@ void connection_cancel(struct connection *, struct stream *);
 bool connection_read(struct connection *);
 /// Writes what is queued. False when the connection is over; `connection_wants_write` when the socket is full.
 bool connection_flush(struct connection *);
-static inline bool connection_wants_write(const struct connection *c) { return c->out.end > c->out.start; }
+static inline bool connection_wants_write(const struct connection *c) {
+    return c->tls ? c->sealed.end > c->sealed.start : c->out.end > c->out.start;
+}

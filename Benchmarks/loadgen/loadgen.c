@@ -1,4 +1,4 @@
-// A closed-loop load generator for servers that speak etcd's v3 API over cleartext HTTP/2.
+// A closed-loop load generator for servers that speak etcd's v3 API over HTTP/2, with or without TLS.
 //
 // N connections x M streams: each stream is one client that waits for its answer before it asks again. Every answer is
 // checked (HTTP status, grpc-status, and what is in the message), so that a server cannot look fast by failing. The
@@ -11,6 +11,7 @@
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -32,7 +33,8 @@ enum operation { opPut, opRange, opScan, opMix, opTxnPut, opTxnRead, opLease, op
 static const char *const operationNames[] = {
     "put", "range", "scan", "mix", "txn-put", "txn-read", "lease", "keepalive", "watch"};
 
-enum method { methodPut, methodRange, methodTxn, methodGrant, methodRevoke, methodKeepAlive, methodWatch };
+enum method { methodPut, methodRange, methodTxn, methodGrant, methodRevoke, methodKeepAlive, methodWatch,
+              methodAuthenticate };
 static const char *const paths[] = {
     [methodPut] = "/etcdserverpb.KV/Put",
     [methodRange] = "/etcdserverpb.KV/Range",
@@ -41,10 +43,12 @@ static const char *const paths[] = {
     [methodRevoke] = "/etcdserverpb.Lease/LeaseRevoke",
     [methodKeepAlive] = "/etcdserverpb.Lease/LeaseKeepAlive",
     [methodWatch] = "/etcdserverpb.Watch/Watch",
+    [methodAuthenticate] = "/etcdserverpb.Auth/Authenticate",
 };
 
 enum { endpointsMax = 64, prefixMax = 64, valueMax = 1 << 20, threadsMax = 64, connectionsMax = 10000,
-       streamsMax = 10000, perStreamMax = 100000, rateMax = 100000, serversMax = 16, keyDigits = 12 };
+       streamsMax = 10000, perStreamMax = 100000, rateMax = 100000, serversMax = 16, keyDigits = 12,
+       loginMax = 200, tokenMax = 2048 };
 /// Keys that one client of txn-put has for itself: nobody else writes them, so that every comparison must hold.
 enum { txnKeysEach = 8 };
 /// Leases of keepalive have names of their own and are never given back, so that the next run finds them; those of
@@ -56,7 +60,7 @@ static const int64_t firstLease = 0x6d61000000;
 static const uint64_t settleTime = 300000000;
 
 struct endpoint {
-    char name[64];
+    char name[64], host[64];
     struct sockaddr_in address;
 };
 
@@ -76,6 +80,8 @@ static struct {
     double duration, warmup, timeout;
     int deadlineMilliseconds;
     uint64_t seed;
+    SSL_CTX *tls;
+    const char *user;  // NAME:PASSWORD
 } options = {
     .operation = opPut, .connections = 1, .streams = 1, .threads = 1, .writers = 8, .watchers = 1, .leases = 1,
     .prefix = "bench/", .keys = 100000, .span = 1000, .valueSize = 256, .writePercent = 10, .duration = 5,
@@ -90,6 +96,8 @@ static const char usage[] =
     "        lease: grants a lease, revokes it, and so on; keepalive: --leases leases a stream, each renewed without\n"
     "        pause; watch: --watchers watchers a stream, fed by --writers puts in flight, where each event delivered\n"
     "        to one watcher is one operation and latency is from the put's departure to the event's arrival\n"
+    "  --cacert FILE     speak TLS, and trust the authorities in this PEM file (clear text)\n"
+    "  --user NAME:PASSWORD   log in once, at the first endpoint, and send the token with every request (nobody)\n"
     "  --connections N   spread over the endpoints in turn (1)\n"
     "  --streams M       in flight on each connection (1)\n"
     "  --threads T       threads of the generator (1)\n"
@@ -188,6 +196,7 @@ struct worker {
     struct link *links;
     int linkCount, dead, paused, busy;
     bool isFirst;
+    const char *refusal;  // why the last connection ended
     uint64_t openRenewals;
     uint64_t now, random, value;
     uint8_t *scratch, *part, *valueBytes;
@@ -211,6 +220,8 @@ static uint64_t paceNext, paceInterval, paceSlot, late;
 static bool isPacing, isLate;
 // txn-put: the mod revision of each key, 0 while it is not known.
 static int64_t *modRevisions;
+// Of --user.
+static char *token;
 // The servers' CPU time when the load began, and at its end.
 static double serverSecondsBefore, serverSecondsAfter;
 
@@ -853,7 +864,9 @@ static void connect_link(struct link *l) {
         snprintf(timeout, sizeof timeout, "%dm", options.deadlineMilliseconds);
         l->connection.timeout = timeout;
     }
+    l->connection.token = token;
     connection_open(&l->connection, descriptor, (uint32_t)l->slotCount);
+    if (options.tls) connection_secure(&l->connection, options.tls, l->endpoint->host);
     (void)connect(descriptor, (const struct sockaddr *)&l->endpoint->address, sizeof l->endpoint->address);
     l->up = true;
     l->stampedCount = 0;
@@ -870,6 +883,7 @@ static void disconnect_link(struct link *l) {
     l->stampedCount = 0;
     l->retryAt = w->now + 2000000;
     w->dead++;
+    w->refusal = l->connection.failure;
     // A server that is not up yet is waited for; only what was asked and lost counts as an error.
     for (int i = 0; i < l->slotCount; i++) {
         if (l->slots[i].state != slotBusy) continue;
@@ -1101,6 +1115,64 @@ static void die(const char *what, const char *value) {
     exit(2);
 }
 
+struct login {
+    struct connection connection;  // first, as in a link
+    struct buffer answer;
+    bool ended;
+};
+
+static void on_login_ready(struct connection *c) { (void)c; }
+
+static void on_login_data(struct connection *c, struct stream *s, const uint8_t *p, size_t count) {
+    (void)s;
+    buffer_append(&((struct login *)c)->answer, p, count);
+}
+
+static void on_login_end(struct connection *c, struct stream *s, uint32_t resetCode) {
+    (void)s, (void)resetCode;
+    ((struct login *)c)->ended = true;
+}
+
+static void on_login_refused(struct connection *c, const uint8_t *text, size_t count) {
+    (void)c;
+    die("login", strndup((const char *)text, count));
+}
+
+/// Gets the token before anything is measured: a password's hash costs as much as thousands of puts.
+static void log_in(void) {
+    static const struct handler answers = {on_login_ready, on_login_data, on_login_end, on_login_refused};
+    const struct endpoint *e = &options.endpoints[0];
+    const char *colon = strchr(options.user, ':');
+    if (!colon || strlen(options.user) > loginMax) die("--user takes", "NAME:PASSWORD");
+    uint8_t request[loginMax + 16] = {0};
+    size_t size = put_bytes(request + 5, 1, options.user, (size_t)(colon - options.user));
+    size += put_bytes(request + 5 + size, 2, colon + 1, strlen(colon + 1));
+    request[4] = (uint8_t)size;
+
+    int descriptor = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (connect(descriptor, (const struct sockaddr *)&e->address, sizeof e->address) != 0)
+        die("login", strerror(errno));
+    struct login login = {.connection = {.handler = &answers, .paths = paths, .authority = e->name}};
+    struct connection *c = &login.connection;
+    struct stream stream = {0};
+    connection_open(c, descriptor, 1);
+    if (options.tls) connection_secure(c, options.tls, e->host);
+    connection_request(c, &stream, methodAuthenticate);
+    connection_send(c, &stream, request, 5 + size, true);
+    while (!login.ended) {
+        struct pollfd readable = {.fd = descriptor, .events = POLLIN};
+        if (!connection_flush(c)) die("login", c->failure);
+        if (poll(&readable, 1, (int)(options.timeout * 1000)) == 0) die("login", "no answer");
+        if (!connection_read(c)) die("login", c->failure);
+    }
+    connection_close(c);
+    if (stream.grpcStatus != 0 || login.answer.end < 5) die("login", "refused");
+    struct reader r = {login.answer.bytes + 5, login.answer.bytes + login.answer.end, false};
+    for (struct field f = {0}; get_field(&r, &f);)
+        if (f.number == 2 && f.bytes.at) token = strndup((const char *)f.bytes.at, (size_t)(f.bytes.end - f.bytes.at));
+    if (!token || strlen(token) > tokenMax) die("login", "no token, or one that is too long");
+}
+
 static void parse_endpoints(char *list) {
     for (char *save, *item = strtok_r(list, ",", &save); item; item = strtok_r(NULL, ",", &save)) {
         if (strncmp(item, "http://", 7) == 0) item += 7;
@@ -1114,6 +1186,7 @@ static void parse_endpoints(char *list) {
         e->address.sin_family = AF_INET;
         e->address.sin_port = htons((uint16_t)atoi(colon + 1));
         if (inet_pton(AF_INET, host, &e->address.sin_addr) != 1) die("not an IPv4 address", item);
+        strcpy(e->host, host);
         options.endpointCount++;
     }
 }
@@ -1136,7 +1209,7 @@ static double seconds(const char *name, const char *text) {
 static void parse_options(int count, char **arguments) {
     enum { oHelp = 1, oEndpoints, oOp, oConnections, oStreams, oThreads, oKeys, oPrefix, oOrder, oValue, oSpan, oLimit,
            oSerializable, oPercent, oWriters, oWatchers, oWatchedKeys, oLeases, oRate, oServers,
-           oDuration, oWarmup, oCount, oDeadline, oTimeout, oPreload, oSeed };
+           oDuration, oWarmup, oCount, oDeadline, oTimeout, oPreload, oSeed, oAuthorities, oUser };
     static const struct option known[] = {
         {"help", 0, 0, oHelp}, {"endpoints", 1, 0, oEndpoints}, {"op", 1, 0, oOp},
         {"connections", 1, 0, oConnections}, {"streams", 1, 0, oStreams}, {"threads", 1, 0, oThreads},
@@ -1146,7 +1219,8 @@ static void parse_options(int count, char **arguments) {
         {"watchers", 1, 0, oWatchers}, {"watched-keys", 1, 0, oWatchedKeys}, {"leases", 1, 0, oLeases},
         {"rate", 1, 0, oRate}, {"server-pids", 1, 0, oServers}, {"duration", 1, 0, oDuration},
         {"warmup", 1, 0, oWarmup}, {"count", 1, 0, oCount}, {"deadline", 1, 0, oDeadline},
-        {"timeout", 1, 0, oTimeout}, {"preload", 1, 0, oPreload}, {"seed", 1, 0, oSeed}, {0}};
+        {"timeout", 1, 0, oTimeout}, {"preload", 1, 0, oPreload}, {"seed", 1, 0, oSeed},
+        {"cacert", 1, 0, oAuthorities}, {"user", 1, 0, oUser}, {0}};
     for (int o; (o = getopt_long(count, arguments, "h", known, NULL)) != -1;) {
         switch (o) {
         case 'h':
@@ -1198,6 +1272,15 @@ static void parse_options(int count, char **arguments) {
             options.streams = 100;
             break;
         case oSeed: options.seed = whole("--seed", optarg, 0, UINT64_MAX); break;
+        case oAuthorities:
+            options.tls = SSL_CTX_new(TLS_client_method());
+            // One cipher, so that all servers do the same work: the one that Go's clients and servers agree on.
+            if (!options.tls || SSL_CTX_set_ciphersuites(options.tls, "TLS_AES_128_GCM_SHA256") != 1 ||
+                SSL_CTX_set_cipher_list(options.tls, "ECDHE+AES128+AESGCM") != 1)
+                abort();
+            if (SSL_CTX_load_verify_locations(options.tls, optarg, NULL) != 1) die("no certificates in", optarg);
+            break;
+        case oUser: options.user = optarg; break;
         default: fputs(usage, stderr); exit(2);
         }
     }
@@ -1230,6 +1313,7 @@ static double processor_seconds(void) {
 
 int main(int count, char **arguments) {
     parse_options(count, arguments);
+    if (options.user) log_in();
     struct rlimit files = {0};
     if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < files.rlim_max) {
         files.rlim_cur = files.rlim_max;
@@ -1292,6 +1376,7 @@ int main(int count, char **arguments) {
     uint64_t errors = t->http + t->reset + t->empty + t->wrong + t->timeout + t->connection;
     for (int i = 0; i < grpcCodes; i++) errors += t->grpc[i];
     if (began == 0) errors++;
+    if (began == 0 && !t->text[0] && workers[0].refusal) snprintf(t->text, sizeof t->text, "%s", workers[0].refusal);
 
     printf("{\"op\":\"%s\",\"endpoints\":%d,\"connections\":%d,\"streams\":%d,\"serializable\":%s,\"seconds\":%.4f,"
            "\"wall_seconds\":%.4f,\"ops\":%" PRIu64 ",\"ops_all\":%" PRIu64 ",\"throughput\":%.1f,",
