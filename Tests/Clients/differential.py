@@ -1,7 +1,7 @@
 """Random sequences of requests, the same to etcd 3.5.1 and to martlet; their answers must be the same, field by field.
 
     python3 differential.py [--seed N] [--sequences N] [--seconds N] [--gateway] [--members N] [--only I]
-                            [--families kv,watch,...] [--quiet]
+                            [--families kv,watch,... | --users] [--quiet]
 
 Sequence I of seed N is the same on every machine. A difference that does not come again when its sequence is played
 again is counted, not reported; one that does is printed with the shortest sequence that still shows it. What may differ
@@ -21,6 +21,7 @@ from support.known_differences import KNOWN_DIFFERENCES
 from support.playing import Player
 from support.processes import ETCD, MARTLET, ROOT, scratch
 from support.sequences import FLAGS, WATCH, Generator, shown
+from support.user_sequences import UserGenerator
 
 # One run of `make test-clients`; longer by DIFFERENTIAL_SECONDS or by hand.
 SECONDS = float(os.environ.get("DIFFERENTIAL_SECONDS", "45"))
@@ -317,7 +318,8 @@ def simpler(message):
 
 
 class Run:
-    def __init__(self, pair, seed, families=None, report=print):
+    def __init__(self, pair, seed, families=None, report=print, users=False):
+        self.users = users
         self.pair, self.seed, self.families, self.report = pair, seed, families, report
         self.found = {}
         self.known = {}
@@ -327,7 +329,7 @@ class Run:
 
     def steps(self, index):
         kind = "gateway" if self.pair.gateway else "grpc"
-        return Generator(
+        return (UserGenerator if self.users else Generator)(
             random.Random(f"{kind} {self.seed} {index}"), self.pair.gateway, self.pair.members, self.families
         ).sequence()
 
@@ -358,7 +360,7 @@ class Run:
         self.report(text)
 
     def text(self, index, steps, difference):
-        way = ("--gateway " if self.pair.gateway else "") + (
+        way = ("--users " if self.users else "") + ("--gateway " if self.pair.gateway else "") + (
             f"--members {self.pair.members} " if self.pair.members > 1 else "")
         lines = [f"A difference, sequence {index} of seed {self.seed} ({way}--seed {self.seed} --only {index}):"]
         lines += [f"    {step}" for step in steps]
@@ -413,10 +415,10 @@ class KnownDifferences(unittest.TestCase):
 
 
 class Differential(unittest.TestCase):
-    def run_pair(self, **options):
+    def run_pair(self, users=False, **options):
         pair = Pair(**options)
         try:
-            run = Run(pair, SEED, report=lambda text: None).until(seconds=SECONDS)
+            run = Run(pair, SEED, report=lambda text: None, users=users).until(seconds=SECONDS)
         finally:
             pair.close()
         print(f"\n{self.id()}: {run.summary()}")
@@ -430,6 +432,12 @@ class Differential(unittest.TestCase):
     def test_gateway(self):
         self.run_pair(gateway=True)
 
+    def test_users_over_grpc(self):
+        self.run_pair(users=True)
+
+    def test_users_through_the_gateway(self):
+        self.run_pair(users=True, gateway=True)
+
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -440,6 +448,7 @@ def main():
     parser.add_argument("--members", type=int, default=1)
     parser.add_argument("--only", type=int)
     parser.add_argument("--families")
+    parser.add_argument("--users", action="store_true", help="sequences with users, roles and permissions")
     parser.add_argument("--against-itself", action="store_true", help="etcd on both sides: the test of the test")
     parser.add_argument("--quiet", action="store_true", help="the sequences with --only are not printed")
     arguments = parser.parse_args()
@@ -447,7 +456,7 @@ def main():
     pair = Pair(arguments.gateway, arguments.members, programs)
     try:
         run = Run(pair, arguments.seed, arguments.families and arguments.families.split(","),
-                  lambda text: print(text, "\n", flush=True))
+                  lambda text: print(text, "\n", flush=True), arguments.users)
         if arguments.only is not None:
             if not arguments.quiet:
                 print("\n".join(map(str, run.steps(arguments.only))))

@@ -3,7 +3,8 @@ names. Each has an example that must still differ, so that the list stays true."
 
 import dataclasses
 
-from support.sequences import CLUSTER, ELECTION, FUTURE, KV, LEASE, MAINTENANCE, WATCH, Ref, Step
+from support.sequences import CLUSTER, ELECTION, FUTURE, KV, LEASE, MAINTENANCE, PASSWORD, WATCH, Ref, Step
+from support.user_sequences import READ, ROOT, WRITE, auth, by, grant, log_in
 
 
 @dataclasses.dataclass(frozen=True)
@@ -95,6 +96,84 @@ def _two_alarms(difference):
     return asked >= 2 and _is_error(martlet, *_REFUSED_BY_ALARM) and etcd.content != martlet.content
 
 
+_REFUSALS = ("permission denied", "user name is empty", "invalid auth token")
+
+
+def _refusal(answer):
+    """The words with which a request was refused for who sent it; of a stream, too."""
+    return next((words for words in _REFUSALS if words in str(answer.content)), None)
+
+
+def _only_martlet_refuses(difference):
+    etcd, martlet = map(_refusal, difference.answers)
+    return martlet if not etcd and difference.step.user != "root" else None
+
+
+def _parts(message):
+    """A message and all messages in it."""
+    if isinstance(message, dict):
+        yield message
+    if isinstance(message, (dict, list)):
+        for part in message.values() if isinstance(message, dict) else message:
+            yield from _parts(part)
+
+
+def _needs_a_user(difference):
+    methods = (LEASE, KV + "Compact", CLUSTER + "MemberList", MAINTENANCE + "Status", MAINTENANCE + "Alarm")
+    return difference.step.method.startswith(methods) and _only_martlet_refuses(difference) in _REFUSALS[1:]
+
+
+def _needs_a_right(difference):
+    step = difference.step
+    return _only_martlet_refuses(difference) == "permission denied" and (
+        step.method in (KV + "Compact", LEASE + "LeaseKeepAlive", LEASE + "LeaseLeases")
+        or step.method == LEASE + "LeaseTimeToLive" and step.message.get("keys"))
+
+
+def _inside_a_transaction(difference):
+    return _only_martlet_refuses(difference) and any(
+        "request_txn" in part or {"prev_kv", "lease"} & set(part.get("request_put", ()))
+        for part in _parts(difference.step.message))
+
+
+def _reversed_range(difference):
+    return list(map(_refusal, difference.answers)) == ["permission denied", None] and any(
+        b"\0" < (part.get("range_end") or b"") <= part.get("key", b"") for part in _parts(difference.step.message))
+
+
+def _maintenance_refused(difference):
+    etcd, martlet = difference.answers
+    return difference.step.method.startswith(MAINTENANCE) and any(
+        _is_error(etcd, f"auth: {words}") and _is_error(martlet, f"etcdserver: {words}") for words in _REFUSALS)
+
+
+def _watch_refused(difference):
+    return difference.where == ".watcher -1" and all(map(_refusal, difference.answers)) and (
+        "watcher 0" not in difference.answers[1].content)
+
+
+def _same_first_key(difference):
+    if ".perm[" not in difference.where:
+        return False
+    etcd, martlet = (
+        [(one.get("key", b""), one.get("range_end", b""), one.get("permType", READ))
+         for one in answer.content["perm"]]
+        for answer in difference.answers)
+    return sorted(set(etcd)) == martlet
+
+
+def _no_password(difference):
+    etcd, martlet = difference.answers
+    return _is_error(etcd, "no password user") and _is_error(martlet, "invalid user ID or password")
+
+
+def _ann(kind, key, end=None):
+    """Users count, and ann has this one right."""
+    return (*ROOT, auth("UserAdd", name="ann", password=PASSWORD), auth("RoleAdd", name="r"),
+            grant("r", kind, key, end), auth("UserGrantRole", user="ann", role="r"), auth("AuthEnable"),
+            log_in("root"), log_in("ann"))
+
+
 def _body(code, message):
     return {"error": message, "code": code, "message": message}
 
@@ -177,6 +256,72 @@ KNOWN_DIFFERENCES = [
         "costs none: its key keeps the lease that it has. etcd makes one of 60 s and leaves it behind",
         None,
         (Step("call", ELECTION + "Resign", {"leader": {}}), Step("call", LEASE + "LeaseLeases", {})),
+    ),
+    Known(
+        "leases, members, status and alarms without a user",
+        "are refused, as since 3.6.9 (CVE-2026-33413); 3.5.1 answers",
+        _needs_a_user,
+        (*_ann(READ, b"a"), Step("call", LEASE + "LeaseGrant", {"TTL": 60})),
+        ends=True,
+    ),
+    Known(
+        "compaction, and leases with the keys of others",
+        "need root, and the right to these keys, as in 3.6; 3.5.1 checks only revocations and puts",
+        _needs_a_right,
+        (*_ann(READ, b"a"), Step("call", KV + "Compact", {"revision": FUTURE}, user="ann")),
+    ),
+    Known(
+        "rights inside a transaction",
+        "count for nested ones and for a put's prev_kv and lease, as since 3.6.11 (CVE-2026-33343, CVE-2026-44283)",
+        _inside_a_transaction,
+        (*_ann(WRITE, b"a"),
+         Step("call", KV + "Txn", {"success": [{"request_put": {"key": b"a", "prev_kv": True}}]}, user="ann")),
+    ),
+    Known(
+        "the right to a range without keys",
+        "is that to its first key; etcd refuses some, depending on the user's other permissions",
+        _reversed_range,
+        (*_ann(READ, b"b", b"c"), by("root", grant("r", READ, b"k", b"l")),
+         Step("call", KV + "Range", {"key": b"k", "range_end": b"a"}, user="ann")),
+    ),
+    Known(
+        "maintenance that is not allowed",
+        "has the usual code and text, as in 3.6; 3.5.1 has the code for unknown errors",
+        _maintenance_refused,
+        (*_ann(READ, b"a"), Step("call", MAINTENANCE + "Defragment", {}, user="ann")),
+    ),
+    Known(
+        "a watch that is not allowed",
+        "has the id -1 and its own reason, as in 3.6; 3.5.1 has the request's id, and always `permission denied`",
+        _watch_refused,
+        (*_ann(READ, b"a"), Step("watch", WATCH, {"create_request": {"key": b"b"}}, slot="w", user="ann")),
+    ),
+    Known(
+        "a watch whose user loses the right",
+        "ends (decision 0033); etcd goes on sending",
+        None,
+        (*_ann(READ, b"a"), Step("watch", WATCH, {"create_request": {"key": b"a"}}, slot="w", user="ann"),
+         auth("RoleDelete", "root", role="r"), Step("call", KV + "Put", {"key": b"a"}, user="root")),
+    ),
+    Known(
+        "permissions with the same first key",
+        "are sorted by their ends, and one that is granted again is replaced; etcd lists them as they came, and "
+        "replaces only the first",
+        _same_first_key,
+        (auth("RoleAdd", name="r"), grant("r", READ, b"a", b"b"), grant("r", READ, b"a"), grant("r", READ, b"a"),
+         auth("RoleGet", role="r")),
+    ),
+    Known(
+        "the login of a user without a password",
+        "fails as with a wrong password (decision 0033); etcd's answer shows that the user exists",
+        _no_password,
+        (auth("UserAdd", name="new", options={"no_password": True}), *_ann(READ, b"a"), log_in("new")),
+    ),
+    Known(
+        "a permission for no keys",
+        "is refused, as in 3.6; 3.5.1 stores it",
+        None,
+        (auth("RoleAdd", name="r"), grant("r", READ, b"b", b"a")),
     ),
     Known(
         "the name of an enum's value that it has not",

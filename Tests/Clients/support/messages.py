@@ -96,8 +96,23 @@ ResignRequest: 1 leader LeaderKey
 ResignResponse: 1 header Header
 HealthCheckRequest: 1 service string
 HealthCheckResponse: 1 status e.ServingStatus
-AuthEnableRequest:
-AuthEnableResponse: 1 header Header
+AuthEmptyRequest:
+AuthEmptyResponse: 1 header Header
+AuthStatusResponse: 1 header Header, 2 enabled bool, 3 authRevision uint64
+AuthenticateResponse: 1 header Header, 2 token string
+AuthPermission: 1 permType e.PermissionType, 2 key bytes, 3 range_end bytes
+AuthUserOptions: 1 no_password bool
+AuthNameRequest: 1 name string
+AuthPasswordRequest: 1 name string, 2 password string, 3 hashedPassword string
+AuthUserAddRequest: 1 name string, 2 password string, 3 options AuthUserOptions, 4 hashedPassword string
+AuthUserGrantRoleRequest: 1 user string, 2 role string
+AuthUserRevokeRoleRequest: 1 name string, 2 role string
+AuthRoleRequest: 1 role string
+AuthRoleGrantRequest: 1 name string, 2 perm AuthPermission
+AuthRoleRevokeRequest: 1 role string, 2 key bytes, 3 range_end bytes
+AuthUsersResponse: 1 header Header, 2 users *string
+AuthRolesResponse: 1 header Header, 2 roles *string
+AuthRoleGetResponse: 1 header Header, 2 perm *AuthPermission
 """
 
 ENUMS = {
@@ -110,6 +125,7 @@ ENUMS = {
     "AlarmAction": ["GET", "ACTIVATE", "DEACTIVATE"],
     "AlarmType": ["NONE", "NOSPACE", "CORRUPT"],
     "DowngradeAction": ["VALIDATE", "ENABLE", "CANCEL"],
+    "PermissionType": ["READ", "WRITE", "READWRITE"],
     "ServingStatus": ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"],
 }
 
@@ -178,6 +194,27 @@ METHODS = {
     "v3electionpb.Election/Resign": ("/v3/election/resign", "ResignRequest", "ResignResponse", ""),
     "grpc.health.v1.Health/Check": (None, "HealthCheckRequest", "HealthCheckResponse", ""),
 }
+# Messages of Auth that have the same fields share a name here.
+for _name, _path, _request, _response in [
+    ("AuthEnable", "enable", "AuthEmptyRequest", "AuthEmptyResponse"),
+    ("AuthDisable", "disable", "AuthEmptyRequest", "AuthEmptyResponse"),
+    ("AuthStatus", "status", "AuthEmptyRequest", "AuthStatusResponse"),
+    ("Authenticate", "authenticate", "AuthPasswordRequest", "AuthenticateResponse"),
+    ("UserAdd", "user/add", "AuthUserAddRequest", "AuthEmptyResponse"),
+    ("UserGet", "user/get", "AuthNameRequest", "AuthRolesResponse"),
+    ("UserList", "user/list", "AuthEmptyRequest", "AuthUsersResponse"),
+    ("UserDelete", "user/delete", "AuthNameRequest", "AuthEmptyResponse"),
+    ("UserChangePassword", "user/changepw", "AuthPasswordRequest", "AuthEmptyResponse"),
+    ("UserGrantRole", "user/grant", "AuthUserGrantRoleRequest", "AuthEmptyResponse"),
+    ("UserRevokeRole", "user/revoke", "AuthUserRevokeRoleRequest", "AuthEmptyResponse"),
+    ("RoleAdd", "role/add", "AuthNameRequest", "AuthEmptyResponse"),
+    ("RoleGet", "role/get", "AuthRoleRequest", "AuthRoleGetResponse"),
+    ("RoleList", "role/list", "AuthEmptyRequest", "AuthRolesResponse"),
+    ("RoleDelete", "role/delete", "AuthRoleRequest", "AuthEmptyResponse"),
+    ("RoleGrantPermission", "role/grant", "AuthRoleGrantRequest", "AuthEmptyResponse"),
+    ("RoleRevokePermission", "role/revoke", "AuthRoleRevokeRequest", "AuthEmptyResponse"),
+]:
+    METHODS[f"etcdserverpb.Auth/{_name}"] = (f"/v3/auth/{_path}", _request, _response, "")
 
 
 # MARK: protobuf

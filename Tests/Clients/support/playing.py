@@ -11,7 +11,7 @@ import time
 from support import http2, protobuf
 from support.messages import METHODS, decode, encode, from_json, to_json
 from support.processes import Cluster, Member
-from support.sequences import CLUSTER, ELECTION, KV, LEASE, LOCK, MAINTENANCE, WATCH, Ref
+from support.sequences import AUTH, CLUSTER, ELECTION, KV, LEASE, LOCK, MAINTENANCE, PASSWORD, WATCH, Ref
 
 ANSWER_SECONDS = 12
 # How long an answer is waited for that need not come.
@@ -20,6 +20,7 @@ PATIENCE_SECONDS = 0.25
 # What says nothing about the protocol: of Status and the hashes only that there is a number.
 _OWN_AFFAIRS = {
     "StatusResponse": {"dbSize", "dbSizeInUse", "raftIndex", "raftTerm", "raftAppliedIndex", "version"},
+    "AuthenticateResponse": {"token"},
     "HashResponse": {"hash"},
     "HashKVResponse": {"hash"},
     "Header": {"raft_term"},
@@ -59,12 +60,16 @@ class Player:
         self.base = 0
         # When members with these peer URLs were added last.
         self.added = {}
+        # While users count: root's token, for what is asked beside the steps.
+        self.as_root = ()
         self.reads_the_past = False
         self._forget()
 
     def _forget(self):
         self.numbers, self.found = {}, {"lease": [], "lock": [], "leader": [], "member": []}
         self.last_member = 0
+        # The latest token of each user, and the metadata with that of the step that is being played.
+        self.tokens, self.as_user = {}, ()
         self.reads_the_past = False
         self.compacted = 0
         self.slots = {}
@@ -104,6 +109,13 @@ class Player:
         """Removes whatever the last sequence left; returns the revision."""
         self.drop_all()
         self._forget()
+        if self.as_root:
+            self.ask(AUTH + "AuthDisable", {})
+            self.as_root = ()
+        for name in self.ask(AUTH + "UserList", {}).get("users", []):
+            self.ask(AUTH + "UserDelete", {"name": name})
+        for role in self.ask(AUTH + "RoleList", {}).get("roles", []):
+            self.ask(AUTH + "RoleDelete", {"role": role})
         # Deactivating takes more than one where members each raised one.
         for alarm in self._alarms():
             self._grpc(0, MAINTENANCE + "Alarm", {"action": 2, **alarm})
@@ -137,6 +149,7 @@ class Player:
     def begin(self, revision):
         self.ask(KV + "Compact", {"revision": revision})
         self.base = self.compacted = revision
+        self.auth_base = self.ask(AUTH + "AuthStatus", {})["authRevision"]
         for name, number in [("cluster", self.cluster_id), *self.own_ids.items()]:
             self.numbers[number] = f"<{name}>"
 
@@ -179,6 +192,13 @@ class Player:
             number = value["member"].get("ID")
             self.found["member"].append(number)
             self.numbers[number] = f"<added member {len(self.found['member'])}>"
+        elif method == AUTH + "Authenticate":
+            self.tokens[message["name"]] = value["token"]
+        elif method == AUTH + "AuthEnable":
+            login = self.ask(AUTH + "Authenticate", {"name": "root", "password": PASSWORD}, self.last_member)
+            self.as_root = (("authorization", login["token"]),)
+        elif method == AUTH + "AuthDisable":
+            self.as_root = ()
 
     def learn_key(self, message, key):
         """A lock of no lease has one of the server's."""
@@ -194,6 +214,8 @@ class Player:
             self._grpc(step.member, KV + "Range", {"key": b"a"})
         self.last_member = step.member
         self._keep_apart(step)
+        # None while users do not count: 3.5.1 would refuse it.
+        self.as_user = (("authorization", self.tokens[step.user]),) if self.as_root and step.user in self.tokens else ()
         return getattr(self, "_" + step.kind)(step)
 
     def _keep_apart(self, step):
@@ -217,7 +239,7 @@ class Player:
         request, response, streams = METHODS[step.method][1:]
         if streams == "both":
             return self._several(step, message, request, response)
-        status, text, value = self._grpc(step.member, step.method, message, step.headers)
+        status, text, value = self._grpc(step.member, step.method, message, step.headers + self.as_user)
         if status == 0 and step.method == KV + "Compact":
             self.compacted = max(self.compacted, message.get("revision", 0))
         return self._answer(step.method, message, status, text, value)
@@ -234,7 +256,7 @@ class Player:
     def _several(self, step, message, request, response):
         connection = http2.Connection(self.members[step.member].client_port)
         try:
-            stream = connection.open("/" + step.method, step.headers)
+            stream = connection.open("/" + step.method, step.headers + self.as_user)
             for one in message:
                 connection.send(stream, http2.grpc_frame(encode(request, one)))
             connection.send(stream, b"", end=True)
@@ -252,8 +274,9 @@ class Player:
             connection = self.connections[member] = http2.Connection(self.members[member].client_port)
         return connection
 
-    def _grpc(self, member, method, message, headers=()):
+    def _grpc(self, member, method, message, headers=None):
         """(status, text, value)"""
+        headers = self.as_root if headers is None else headers
         request, response, streams = METHODS[method][1:]
         try:
             reply = self.connection(member).call("/" + method, encode(request, message), headers, False, ANSWER_SECONDS)
@@ -394,7 +417,7 @@ class Player:
         connection = http.client.HTTPConnection("127.0.0.1", self.members[member].client_port, timeout=ANSWER_SECONDS)
         try:
             headers = {"Content-Type": "application/json"} if body else {}
-            connection.request(method, path, body or None, headers)
+            connection.request(method, path, body or None, {**headers, **dict(self.as_user)})
             answer = connection.getresponse()
             return answer.status, {key.lower(): part for key, part in answer.getheaders()}, answer.read()
         except (OSError, http.client.HTTPException) as error:
@@ -420,6 +443,8 @@ class Player:
                     continue
                 if kind == "StatusResponse" and name == "leader" and len(self.members) > 1:
                     out[name] = "<a member>" if part in self.member_ids else part
+                elif name == "authRevision":
+                    out[name] = part - self.auth_base
                 elif name in own:
                     out[name] = "<something>" if part else part
                 else:
@@ -488,13 +513,14 @@ class _Stream:
 
     def open_grpc(self):
         self.connection = http2.Connection(self.player.members[self.member].client_port)
-        self.stream = self.connection.open("/" + self.method)
+        self.stream = self.connection.open("/" + self.method, self.player.as_user)
         self.at = 0
 
     def open_gateway(self, messages):
         self.socket = socket.create_connection(("127.0.0.1", self.player.members[self.member].client_port), timeout=10)
         body = "".join(json.dumps(to_json(self.request, one)) for one in messages).encode()
         head = f"POST {self.path} HTTP/1.1\r\nHost: test\r\nContent-Type: application/json\r\n"
+        head += "".join(f"{name}: {value}\r\n" for name, value in self.player.as_user)
         self.socket.sendall(head.encode() + f"Content-Length: {len(body)}\r\n\r\n".encode() + body)
         self.buffer = bytearray()
         self.http = {"status": None, "lines": b"", "left": None}

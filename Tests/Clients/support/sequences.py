@@ -9,12 +9,14 @@ import dataclasses
 
 KV, LEASE, CLUSTER = "etcdserverpb.KV/", "etcdserverpb.Lease/", "etcdserverpb.Cluster/"
 MAINTENANCE, LOCK, ELECTION = "etcdserverpb.Maintenance/", "v3lockpb.Lock/", "v3electionpb.Election/"
-WATCH = "etcdserverpb.Watch/Watch"
+WATCH, AUTH = "etcdserverpb.Watch/Watch", "etcdserverpb.Auth/"
+# Every user's first one, and root's only one: whatever a sequence does, root can clear up after it.
+PASSWORD = "secret"
 
-# The flags that both servers get, so that limits are met with small requests.
+# The flags that both servers get, so that limits are met with small requests, and logins are fast.
 MAX_TXN_OPS = 6
 MAX_REQUEST_BYTES = 32 * 1024
-FLAGS = [f"--max-txn-ops={MAX_TXN_OPS}", f"--max-request-bytes={MAX_REQUEST_BYTES}"]
+FLAGS = [f"--max-txn-ops={MAX_TXN_OPS}", f"--max-request-bytes={MAX_REQUEST_BYTES}", "--bcrypt-cost=4"]
 # What gRPC's own limit is then: etcd adds half a mebibyte.
 MAX_MESSAGE_BYTES = MAX_REQUEST_BYTES + 512 * 1024
 
@@ -45,11 +47,14 @@ class Step:
     slot: str = ""
     member: int = 0
     headers: tuple = ()
+    # Whose latest token goes with it, if there is one.
+    user: str = ""
 
     def __str__(self):
         where = f" through member {self.member + 1}" if self.member else ""
         slot = f" [{self.slot}]" if self.slot else ""
         metadata = f" with {dict(self.headers)}" if self.headers else ""
+        metadata += f" as {self.user}" if self.user else ""
         return f"{self.kind}{slot} {self.method} {shown(self.message)}{metadata}{where}".rstrip()
 
 
