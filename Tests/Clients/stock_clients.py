@@ -2,14 +2,16 @@
 environment of its own (`scripts/setup clients`).
 
 A script is run against etcd 3.5.1 and against martlet. Every check in it must pass on both, and give the same, so that
-a failure is known to be ours and not the script's."""
+a failure is known to be ours and not the script's. Each script runs once more with TLS and with a user, as far as its
+client can have them."""
 
 import json
 import subprocess
 import threading
 import unittest
 
-from support.processes import ETCD, MARTLET, ROOT, Cluster, environment, run_to_end
+from support.processes import ETCD, ETCD_DIRECTORY, MARTLET, ROOT, Cluster, Member, environment, run_to_end, scratch
+from tls import Authority, SecureMember
 
 ENVIRONMENTS = ROOT / ".tools/clients"
 PROMTOOL = ROOT / ".tools/promtool"
@@ -28,15 +30,23 @@ CLIENTS = {
     "patroni": "patroni",
 }
 
+# Script: the prefix that its user may read and write. The other scripts also maintain the cluster, and run as root.
+# For etcetra, the keys below /etcetra/ end at /etcetrb/.
+PREFIXES = {"etcetra": "/etcetr", "etcd_client_py": "/etcd-client-py/", "patroni": "/service/"}
+PASSWORD = "secret"
 
-def run_script(script, cluster):
+
+def run_script(script, cluster, settings):
     """({check: value or error}, what it wrote otherwise)"""
     python = ENVIRONMENTS / CLIENTS[script] / "bin/python"
     endpoints = ",".join(member.endpoint for member in cluster.members)
+    # requests prefers the authorities of the environment to those of its session.
+    variables = {name: value for name, value in environment().items() if not name.endswith("_CA_BUNDLE")}
+    variables.update({f"STOCK_{name}": value for name, value in settings.items()})
     try:
         done = subprocess.run(
             [str(python), "-W", "ignore", f"use_{script}.py", endpoints], cwd=SCRIPTS, capture_output=True, text=True,
-            timeout=SECONDS, env={**environment(), "PYTHONDONTWRITEBYTECODE": "1"},
+            timeout=SECONDS, env={**variables, "PYTHONDONTWRITEBYTECODE": "1"},
         )
         out, err, code = done.stdout, done.stderr, done.returncode
     except subprocess.TimeoutExpired as error:
@@ -50,24 +60,59 @@ def run_script(script, cluster):
     return checks, code, err
 
 
-class StockClients(unittest.TestCase):
+class Clusters(unittest.TestCase):
+    """One of etcd and one of martlet; a subclass gets a test for each of its scripts."""
+
     maxDiff = None
+    scripts = ()
+    has_tls = has_client_certificates = has_users = False
+
+    def __init_subclass__(cls):
+        super().__init_subclass__()
+        for script in cls.scripts:
+            setattr(cls, f"test_{script}", lambda self, script=script: self.both(script))
 
     @classmethod
     def setUpClass(cls):
+        cls.files = {}
+        if cls.has_tls:
+            cls.authority = Authority(scratch("stock-certificates")).make("member").make("root")
+            cls.files["CA"] = cls.authority.file("ca.pem")
+        if cls.has_client_certificates:
+            cls.files["CERT"], cls.files["KEY"] = cls.authority.pair("root")
+        member = cls.secure_member if cls.has_tls else Member
         cls.clusters = [
-            Cluster(ETCD, "stock-etcd", extra=["--unsafe-no-fsync"]),
-            Cluster(MARTLET, "stock-martlet"),
+            Cluster(ETCD, "stock-etcd", extra=["--bcrypt-cost=4", "--unsafe-no-fsync"], member=member),
+            Cluster(MARTLET, "stock-martlet", extra=["--bcrypt-cost=4"], member=member),
         ]
         for cluster in cls.clusters:
-            cluster.start()
+            cls.addClassCleanup(cluster.start().kill)
         for cluster in cls.clusters:
             cluster.wait_ready()
+            if cls.has_users:
+                cls.enable_users(cluster)
 
     @classmethod
-    def tearDownClass(cls):
-        for cluster in cls.clusters:
-            cluster.kill()
+    def secure_member(cls, *arguments, **options):
+        member = SecureMember(*arguments, cls.authority, **options)
+        if cls.has_client_certificates:
+            member.extra.append("--client-cert-auth")
+        else:
+            member.extra = [flag for flag in member.extra if not flag.startswith("--trusted-ca-file")]
+        return member
+
+    @classmethod
+    def enable_users(cls, cluster):
+        commands = []
+        for name, prefix in {"root": "/", **PREFIXES}.items():
+            commands += [f"user add {name}:{PASSWORD}", f"role add {name}", f"user grant-role {name} {name}",
+                         f"role grant-permission {name} readwrite {prefix} --prefix"]
+        flags = {"CA": "--cacert", "CERT": "--cert", "KEY": "--key"}
+        etcdctl = [ETCD_DIRECTORY / "etcdctl", "--endpoints", cluster.members[0].endpoint]
+        etcdctl += [f"{flags[name]}={file}" for name, file in cls.files.items()]
+        for command in (*commands, "auth enable"):
+            code, _, err = run_to_end([*etcdctl, *command.split()])
+            assert code == 0, f"{cluster.kind}: {command}: {err}"
 
     def tearDown(self):
         for cluster in self.clusters:
@@ -78,9 +123,12 @@ class StockClients(unittest.TestCase):
         if not (ENVIRONMENTS / CLIENTS[script]).exists():
             self.skipTest("not installed: scripts/setup clients")
         results = [None, None]
+        settings = dict(self.files)
+        if self.has_users and not self.has_client_certificates:
+            settings.update(USER=script if script in PREFIXES else "root", PASSWORD=PASSWORD)
 
         def one(at):
-            results[at] = run_script(script, self.clusters[at])
+            results[at] = run_script(script, self.clusters[at], settings)
 
         threads = [threading.Thread(target=one, args=(at,)) for at in range(2)]
         for thread in threads:
@@ -96,6 +144,34 @@ class StockClients(unittest.TestCase):
                 self.assertIsNotNone(mine, f"not reached: {our_code}, {our_errors[-1000:]}")
                 self.assertNotIn("error", mine, mine.get("error"))
                 self.assertEqual(mine, said, "martlet's, etcd's")
+
+
+class WithTLSAndUsers(Clusters):
+    scripts = ("etcd3", "etcd3aio", "etcetra", "patroni")
+    has_tls = has_users = True
+
+
+class WithCertificatesAsUsers(Clusters):
+    scripts = ("etcd3",)
+    has_tls = has_client_certificates = has_users = True
+
+
+class WithTLS(Clusters):
+    """These clients cannot log in."""
+
+    scripts = ("etcd3gw", "tooz")
+    has_tls = has_client_certificates = True
+
+
+class WithUsers(Clusters):
+    """These clients have no TLS."""
+
+    scripts = ("aetcd", "etcd_client_py")
+    has_users = True
+
+
+class StockClients(Clusters):
+    scripts = tuple(CLIENTS)
 
     def test_promtool_checks_the_metrics(self):
         """Their names, types and helps as Prometheus wants them; etcd's own do not all pass."""
@@ -145,17 +221,6 @@ process_open_fds process_max_fds process_start_time_seconds process_cpu_seconds_
 
 def failures(checks):
     return {name: said["error"] for name, said in checks.items() if "error" in said}
-
-
-def _make_test(script):
-    def test(self):
-        self.both(script)
-
-    return test
-
-
-for _script in CLIENTS:
-    setattr(StockClients, f"test_{_script}", _make_test(_script))
 
 
 if __name__ == "__main__":

@@ -3,6 +3,7 @@ against one server can be laid beside a run against another. A check that raises
 
 import asyncio
 import json
+import os
 import sys
 import time
 import traceback
@@ -10,6 +11,9 @@ import traceback
 # The servers, as host and port; the script is given them as its one argument.
 ENDPOINTS = [(host, int(port)) for host, _, port in (part.partition(":") for part in sys.argv[1].split(","))]
 HOST, PORT = ENDPOINTS[0]
+# Files for TLS and a user, from the environment; None where the servers do not ask for them.
+CA, CERT, KEY, USER, PASSWORD = (os.environ.get(f"STOCK_{name}") for name in ("CA", "CERT", "KEY", "USER", "PASSWORD"))
+SCHEME = "https" if CA else "http"
 
 _failed = []
 

@@ -4,7 +4,7 @@ import asyncio
 import io
 
 import aetcd
-from checks import HOST, PORT, AsyncChecks, finish, raised_in
+from checks import HOST, PASSWORD, PORT, USER, AsyncChecks, finish, raised_in
 
 check = AsyncChecks()
 P = b"/aetcd/"
@@ -128,6 +128,8 @@ async def _(client):
 
 @check("the hash of all")
 async def _(client):
+    if USER:  # this client forgets its token here
+        return "user name is empty" in (await raised_in(client.hash()))[1]
     return isinstance(await client.hash(), int)
 
 
@@ -150,7 +152,7 @@ async def _(client):
 
 
 async def main():
-    async with aetcd.Client(host=HOST, port=PORT, timeout=10) as client:
+    async with aetcd.Client(host=HOST, port=PORT, timeout=10, username=USER, password=PASSWORD) as client:
         await check.run(client)
 
 

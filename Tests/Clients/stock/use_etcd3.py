@@ -5,9 +5,10 @@ import threading
 import time
 
 import etcd3
-from checks import HOST, PORT, check, finish, patiently, raised
+from checks import CA, CERT, HOST, KEY, PASSWORD, PORT, USER, check, finish, patiently, raised
 
-client = etcd3.client(host=HOST, port=PORT, timeout=10)
+client = etcd3.client(
+    host=HOST, port=PORT, timeout=10, ca_cert=CA, cert_cert=CERT, cert_key=KEY, user=USER, password=PASSWORD)
 P = "/etcd3/"
 
 
@@ -195,6 +196,8 @@ def _():
 
 @check("the hash of all")
 def _():
+    if USER:  # this client forgets its token here
+        return raised(client.hash)[1].endswith("user name is empty")
     return isinstance(client.hash(), int)
 
 
@@ -234,6 +237,13 @@ def _():
 def _():
     return (raised(client.get, ""), raised(client.put, "", "x"), raised(client.put, P + "a", "x", lease=4712),
             raised(client.compact, 1 << 40), raised(client.remove_member, 12345), raised(client.lease, 1 << 40))
+
+
+if USER:
+    @check("a wrong password, and none")
+    def _():
+        return (raised(etcd3.client, host=HOST, port=PORT, ca_cert=CA, user=USER, password="wrong"),
+                raised(etcd3.client(host=HOST, port=PORT, ca_cert=CA).get, P))
 
 
 client.close()

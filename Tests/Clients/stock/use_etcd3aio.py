@@ -1,13 +1,23 @@
 """etcd3aio 0.3.0: grpcio's asyncio stack, all of the maintenance service."""
 
 import asyncio
+import contextlib
+import pathlib
 
-from checks import ENDPOINTS, AsyncChecks, finish, patiently_in, raised_in
+from checks import CA, ENDPOINTS, PASSWORD, USER, AsyncChecks, finish, patiently_in, raised_in
 from etcd3aio import AlarmType, DowngradeAction, Etcd3Client, SortOrder, SortTarget, WatchFilter, prefix_range_end
 
 check = AsyncChecks()
 P = b"/etcd3aio/"
 END = prefix_range_end(P)
+
+
+@contextlib.asynccontextmanager
+async def connected(endpoints):
+    secure = {"ca_cert": pathlib.Path(CA).read_bytes(), "tls_server_name": "localhost"} if CA else {}
+    async with Etcd3Client(endpoints, **secure) as client:
+        async with client.token_refresher(USER, PASSWORD) if USER else contextlib.nullcontext():
+            yield client
 
 
 @check("put, get, delete")
@@ -159,7 +169,7 @@ async def _(c):
     leader = (await c.maintenance.status()).leader
     url = next(member.clientURLs[0] for member in members if member.ID == leader)
     target = next(member.ID for member in members if member.ID != leader)
-    async with Etcd3Client([url.removeprefix("http://")]) as asked:
+    async with connected([url.split("://")[1]]) as asked:
         nowhere = await raised_in(asked.maintenance.move_leader(12345))
         await asked.maintenance.move_leader(target)
         for _ in range(50):
@@ -185,7 +195,7 @@ async def _(c):
 
 
 async def main():
-    async with Etcd3Client([f"{host}:{port}" for host, port in ENDPOINTS]) as client:
+    async with connected([f"{host}:{port}" for host, port in ENDPOINTS]) as client:
         await check.run(client)
 
 

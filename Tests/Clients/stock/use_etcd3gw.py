@@ -4,9 +4,9 @@ import threading
 import time
 
 import etcd3gw
-from checks import HOST, PORT, check, finish, raised
+from checks import CA, CERT, HOST, KEY, PORT, SCHEME, check, finish, raised
 
-client = etcd3gw.client(host=HOST, port=PORT, timeout=10)
+client = etcd3gw.client(host=HOST, port=PORT, timeout=10, protocol=SCHEME, ca_cert=CA, cert_cert=CERT, cert_key=KEY)
 P = "/etcd3gw/"
 client.delete_prefix(P)
 

@@ -2,12 +2,13 @@
 
 import asyncio
 
-from checks import ENDPOINTS, AsyncChecks, finish, raised_in
-from etcd_client import Client, Compare, CompareOp, CondVar, EtcdLockOption, Txn, TxnOp
+from checks import ENDPOINTS, PASSWORD, USER, AsyncChecks, finish, raised_in
+from etcd_client import Client, Compare, CompareOp, CondVar, ConnectOptions, EtcdLockOption, Txn, TxnOp
 
 check = AsyncChecks()
 P = b"/etcd-client-py/"
-client = Client([f"http://{host}:{port}" for host, port in ENDPOINTS])
+options = ConnectOptions().with_user(USER, PASSWORD) if USER else None
+client = Client([f"http://{host}:{port}" for host, port in ENDPOINTS], options)
 
 
 def pairs(found):
@@ -96,6 +97,12 @@ async def _(c):
 @check("errors")
 async def _(c):
     return [(await raised_in(call))[0] for call in (c.put(b"", b"x"), c.get(b""), c.lease_revoke(4718))]
+
+
+if USER:
+    @check("keys of others")
+    async def _(c):
+        return [(await raised_in(call))[0] for call in (c.put(b"/foreign", b"x"), c.get_prefix(b"/"))]
 
 
 async def main():

@@ -1,13 +1,16 @@
 """etcetra 0.1.19: grpcio 1.62's asyncio stack, and the lock service."""
 
 import asyncio
+import os
 
-from checks import HOST, PORT, AsyncChecks, finish, raised_in
-from etcetra import CompareKey, EtcdClient, HostPortPair, WatchCreateRequestFilterType
+from checks import CA, HOST, PASSWORD, PORT, USER, AsyncChecks, finish, raised_in
+from etcetra import CompareKey, EtcdClient, EtcdCredential, HostPortPair, WatchCreateRequestFilterType
 
 check = AsyncChecks()
 P = "/etcetra/"
-client = EtcdClient(HostPortPair(HOST, PORT))
+if CA:
+    os.environ["GRPC_DEFAULT_SSL_ROOTS_FILE_PATH"] = CA  # it has no setting of its own
+client = EtcdClient(HostPortPair(HOST, PORT), EtcdCredential(USER, PASSWORD) if USER else None, secure=bool(CA))
 
 
 @check("put, get, delete")
@@ -87,6 +90,7 @@ async def _(c):
         c.watch(P + "w/1", ready_event=other, filters=[WatchCreateRequestFilterType.NOPUT]), 1))
     await ready.wait()
     await other.wait()
+    await asyncio.sleep(0.5)  # "ready" is said when the request is sent, not when the watcher is there
     for value in ("1", "2"):
         await c.put(P + "w/1", value)
     await c.delete(P + "w/1")
@@ -124,6 +128,12 @@ async def _(c):
 async def _(c):
     async with client.with_lock(P + "leaseless"):
         return len(list(await c.keys_prefix(P + "leaseless")))
+
+
+if USER:
+    @check("keys of others")
+    async def _(c):
+        return [await raised_in(call) for call in (c.put("/foreign", "x"), c.get_prefix("/"))]
 
 
 async def main():

@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 
-from checks import ENDPOINTS, check, exit_code
+from checks import CA, ENDPOINTS, PASSWORD, SCHEME, USER, check, exit_code
 from patroni.dcs import get_dcs
 from patroni.dcs.etcd3 import Etcd3ClientError, LeaseNotFound
 
@@ -16,7 +16,8 @@ SCOPE = "demo-%d" % int(time.time() * 1000)
 
 
 def start(name, control=False):
-    settings = {"hosts": [f"{host}:{port}" for host, port in ENDPOINTS], "use_proxies": False}
+    settings = {"hosts": [f"{host}:{port}" for host, port in ENDPOINTS], "use_proxies": False,
+                "protocol": SCHEME, "cacert": CA, "username": USER, "password": PASSWORD}
     return get_dcs({"etcd3": settings, "scope": SCOPE, "name": name, "namespace": "/service/", "ttl": 30,
                     "retry_timeout": 10, "loop_wait": 10, **({"patronictl": True} if control else {})})
 
@@ -40,7 +41,7 @@ def waited(dcs, condition, seconds=10):
 @check("the servers are found by /version and the list of members")
 def _():
     client = one._client
-    known = {f"http://{host}:{port}" for host, port in ENDPOINTS}
+    known = {f"{SCHEME}://{host}:{port}" for host, port in ENDPOINTS}
     return client._cluster_version >= (3, 4), client.version_prefix, set(client.machines_cache) <= known, len(
         client.machines_cache)
 
@@ -138,13 +139,22 @@ def _():
 def _():
     found = []
     for method, fields in (
-        ("/kv/range", {}), ("/lease/grant", {"TTL": 1 << 40}), ("/kv/compaction", {"revision": 1 << 40})
+        ("/kv/range", {}), ("/lease/grant", {"TTL": 1 << 40}),
+        # Since 3.6 only root may compact.
+        ("/kv/range", {"key": "YQ=="}) if USER else ("/kv/compaction", {"revision": 1 << 40}),
     ):
         try:
             one._client.call_rpc(method, fields)
         except Etcd3ClientError as error:
             found.append((type(error).__name__, error.as_dict()))
     return found
+
+
+if USER:
+    @check("it logs in again when its token is refused")
+    def _():
+        one._client._token = "old.1"
+        return bool(one.set_history_value("[]")), one._client._token != "old.1"
 
 
 @check("patronictl reads without a watch, and removes it all")

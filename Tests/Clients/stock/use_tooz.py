@@ -3,13 +3,14 @@
 import threading
 import time
 
-from checks import ENDPOINTS, check, finish, raised
+from checks import CA, CERT, ENDPOINTS, KEY, SCHEME, check, finish, raised
 from tooz import coordination
 
 
 def start(name, number=0):
     host, port = ENDPOINTS[number % len(ENDPOINTS)]
-    one = coordination.get_coordinator(f"etcd3+http://{host}:{port}?timeout=10&membership_timeout=10", name)
+    files = f"&ca_cert={CA}&cert_cert={CERT}&cert_key={KEY}" if CA else ""
+    one = coordination.get_coordinator(f"etcd3+{SCHEME}://{host}:{port}?timeout=10&membership_timeout=10{files}", name)
     one.start(start_heart=True)
     return one
 

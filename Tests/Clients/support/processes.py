@@ -202,10 +202,10 @@ class Member:
 class Cluster:
     """Several members that know of one another."""
 
-    def __init__(self, program, kind, count=3, extra=()):
+    def __init__(self, program, kind, count=3, extra=(), member=Member):
         directory = scratch(kind)
         self.kind = kind
-        self.members = [Member(program, f"m{number + 1}", directory, extra=extra) for number in range(count)]
+        self.members = [member(program, f"m{number + 1}", directory, extra=extra) for number in range(count)]
         known = ",".join(f"{member.name}={member.peer_url}" for member in self.members)
         for member in self.members:
             member.initial_cluster = known
