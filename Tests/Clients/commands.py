@@ -21,7 +21,8 @@ import unittest
 
 from etcdctl_parity import ETCDCTLS, Playing, around
 from support.etcdctl_script import FORMATS, SCRIPTS, Step, fill, txn
-from support.processes import ETCD, MARTLET, Cluster, environment, run_to_end
+from support.processes import ETCD, MARTLET, Cluster, environment, run_to_end, scratch
+from tls import Authority, SecureMember
 
 CLIENT = pathlib.Path(os.environ.get("MARTLET_CLIENT", MARTLET)).resolve()
 ETCDCTL = ETCDCTLS["3.5"]
@@ -37,7 +38,9 @@ KNOWN = [
 ]
 
 # What servers like etcd 3.6 say and etcdctl 3.5.1 has no word for.
-NEWER = re.compile(r',"storageVersion":"[^"]*"|,"downgradeInfo":\{\}|,"hash_revision":\d+|,"dbSizeQuota":\d+')
+NEWER = re.compile(
+    r',"storageVersion":"[^"]*"|,"downgradeInfo":\{\}|,"hash_revision":\d+|,"dbSizeQuota":\d+'
+    r"|Server version .*\n")
 
 # Ids have 16 places in these lines: one of 15 digits has a blank in front, and each server has ids of its own.
 PADDED = re.compile(r"(Member) +<")
@@ -742,12 +745,6 @@ class Commands(unittest.TestCase):
             self.assertIn(f"ETCDCTL_{name}\n", theirs[2])
             self.assertIn(f"ETCDCTL_{name}\n", ours[2])
 
-    def test_what_is_not_there_yet_says_so(self):
-        for flag in ("--cert=x", "--insecure-transport=false"):
-            code, out, err = run_to_end([CLIENT, "get", "a", flag])
-            self.assertEqual((code, out), (128, ""), flag)
-            self.assertIn("not available yet", err)
-
     def test_a_mistyped_word_brings_the_right_one(self):
         for arguments, hint in [
             (["wacth", "a"], "watch"), (["lease", "grnat", "5"], "grant"), (["get", "a", "--prefx"], "--prefix"),
@@ -756,6 +753,101 @@ class Commands(unittest.TestCase):
             code, out, err = run_to_end([CLIENT, *arguments])
             self.assertEqual((code, out), (1, ""))
             self.assertIn(hint, err)
+
+
+class SecuredMartlet(unittest.TestCase):
+    """Both programs at one member with TLS and users. The certificate is ann's, who may use a/; bob may use b/."""
+
+    program = MARTLET
+
+    @classmethod
+    def setUpClass(cls):
+        cls.directory = scratch("commands-secured")
+        cls.authority = Authority(cls.directory / "certificates").make("member").make("ann")
+        cls.member = SecureMember(
+            cls.program, "m1", cls.directory, cls.authority, extra=["--client-cert-auth", "--bcrypt-cost=4"]).start()
+        cls.addClassCleanup(cls.member.kill)
+        for command in (
+            "user add root:secret", "user add ann --no-password", "user add bob:with:colon", "role add a", "role add b",
+            "role grant-permission a readwrite a/ --prefix", "role grant-permission b readwrite b/ --prefix",
+            "user grant-role ann a", "user grant-role bob b", "put a/k 1", "put b/k 2", "auth enable",
+        ):
+            code, _, err = cls.ask(ETCDCTL, command)
+            assert code == 0, f"{command}: {err}"
+
+    @classmethod
+    def ask(cls, program, command, prefix=None, **settings):
+        """The settings are flags, or variables with this prefix; None leaves one out."""
+        certificate, key = cls.authority.pair("ann")
+        usual = {"endpoints": cls.member.client_url, "cacert": cls.authority.file("ca.pem"), "cert": certificate,
+                 "key": key, "dial_timeout": "20s"}
+        given = {name: value for name, value in {**usual, **settings}.items() if value is not None}
+        flags = [] if prefix else [f"--{name.replace('_', '-')}={value}" for name, value in given.items()]
+        variables = {prefix + name.upper(): value for name, value in given.items()} if prefix else {}
+        done = subprocess.run(
+            [program, *flags, *command.split()], capture_output=True, text=True, timeout=30, stdin=subprocess.DEVNULL,
+            env={**environment(), **variables}, cwd=cls.directory)
+        return done.returncode, done.stdout, done.stderr
+
+    def agree(self, command, words, **settings):
+        """martlet says these words, and has etcdctl's exit code and output, wherever the settings come from."""
+        theirs = self.ask(ETCDCTL, command, "ETCDCTL_", **settings)
+        for prefix in (None, "ETCDCTL_", "MARTLETCTL_"):
+            with self.subTest(command, prefix=prefix, **settings):
+                code, out, err = self.ask(CLIENT, command, prefix, **settings)
+                self.assertEqual((code, NEWER.sub("", out)), theirs[:2], (err, theirs[2]))
+                self.assertIn(words, err if code else out)
+
+    def test_tls_from_flags_and_from_the_environment(self):
+        self.agree("get a/k", "a/k\n1\n")
+        self.agree("get b/k", "permission denied")
+        self.agree("get a/k", "a/k\n1\n", endpoints=self.member.endpoint)
+        for word in ("true", "TRUE"):
+            self.agree("get a/k", "a/k\n1\n", cacert=None, insecure_skip_tls_verify=word)
+
+    def test_users_from_flags_and_from_the_environment(self):
+        self.agree("get b/k", "b/k\n2\n", user="bob:with:colon")
+        self.agree("get b/k", "b/k\n2\n", user="bob", password="with:colon")
+        self.agree("get a/k", "permission denied", user="bob:with:colon")
+        self.agree("get b/k", "authentication failed", user="bob", password="wrong")
+        self.agree("get a/k", "a/k\n1\n", password="of nobody")
+
+    def test_files_that_are_of_no_use(self):
+        soon = {"dial_timeout": "1s", "command_timeout": "1s"}
+        self.agree("get a/k", "--key", key=None)
+        self.agree("get a/k", "none.pem", cacert="none.pem")
+        self.agree("get a/k", "member.key", key=self.authority.file("member.key"))
+        self.agree("get a/k", "unknown authority", cacert=None, **soon)
+        self.agree("get a/k", "certificate", cert=None, key=None, **soon)
+
+    def test_streams_carry_the_user(self):
+        self.agree("lock b/lock echo held", "held", user="bob:with:colon")
+        self.agree("lock a/lock echo held", "permission denied", user="bob:with:colon")
+        self.agree("watch a/k", "permission denied", user="bob:with:colon")
+        self.agree("snapshot save saved.db", "saved.db", user="root:secret")
+        self.agree("snapshot save refused.db", "permission denied")
+
+    def test_a_lock_is_released_after_its_token_became_void(self):
+        script = self.directory / "passwd.sh"
+        script.write_text(f"echo with:colon | ETCDCTL_USER=root:secret '{ETCDCTL}' user passwd bob --interactive=false")
+        code, out, err = self.ask(CLIENT, "lock b/void --ttl=60 sh passwd.sh", "ETCDCTL_", user="bob:with:colon")
+        self.assertEqual((code, out), (0, "Password updated\n"), err)
+        self.assertEqual(self.ask(ETCDCTL, "get b/void --prefix", user="root:secret")[:2], (0, ""))
+
+    def test_commands_that_ask_each_member(self):
+        for command, user in (
+            ("endpoint health --cluster", "bob:with:colon"), ("endpoint status --cluster", "root:secret"),
+            ("endpoint hashkv --cluster", "root:secret"), ("defrag --cluster", "root:secret"),
+        ):
+            for program in (ETCDCTL, CLIENT):
+                with self.subTest(command, program=program.name):
+                    code, out, err = self.ask(program, command, "ETCDCTL_", user=user)
+                    self.assertEqual(code, 0, err)
+                    self.assertIn(self.member.client_url, out + err)
+
+
+class SecuredEtcd(SecuredMartlet):
+    program = ETCD
 
 
 for _name, _script in [*SCRIPTS.items(), ("more", batch)]:

@@ -10,6 +10,7 @@ import urllib.parse
 
 from support.browser import CHROMIUM, Browser
 from support.processes import ETCD_DIRECTORY, MARTLET, Cluster, Member, member_id, run_to_end, scratch
+from tls import Authority, SecureMember
 
 ETCDCTL = ETCD_DIRECTORY / "etcdctl" if (ETCD_DIRECTORY / "etcdctl").exists() else shutil.which("etcdctl")
 
@@ -484,19 +485,30 @@ class Console(unittest.TestCase):
 class Users(unittest.TestCase):
     """A cluster of one with the users root and ada, who may see the keys below app/."""
 
+    count = 1
+    scheme = "http"
+    new_member = Member
+    trust = ()
+
     def setUp(self):
-        self.member = Member(MARTLET, "m1", scratch("console-users")).start()
-        self.addCleanup(self.member.kill)
+        cluster = Cluster(MARTLET, "console-users", self.count, ["--bcrypt-cost=4"], self.new_member).start()
+        self.addCleanup(cluster.kill)
+        self.url = f"{self.scheme}://{cluster.wait_ready().members[0].endpoint}"
         for command in (
             "user add root:rootpw", "user grant-role root root", "user add ada:adapw", "role add app",
             "role grant-permission app read app/ --prefix", "user grant-role ada app", "put app/a seen", "put b unseen",
             "auth enable",
         ):
-            code, _, err = run_to_end([ETCDCTL, f"--endpoints={self.member.endpoint}", *command.split()])
-            self.assertEqual(code, 0, err)
+            self.as_root(command)
         browser = Browser()
         self.addCleanup(browser.close)
         self.page = browser.page()
+        self.page.command("Security.setIgnoreCertificateErrors", ignore=True)
+
+    def as_root(self, command):
+        flags = [f"--endpoints={self.url}", *self.trust, "--user=root:rootpw", "--dial-timeout=10s"]
+        code, _, err = run_to_end([ETCDCTL, *flags, *command.split()])
+        self.assertEqual(code, 0, err)
 
     def sign_in(self, user, password):
         self.page.wait("!document.getElementById('sign-in').hidden")
@@ -506,7 +518,7 @@ class Users(unittest.TestCase):
 
     def test_somebody_signs_in_and_out(self):
         # Where the browser would ask for a name by itself, nothing would come of this.
-        self.page.open(f"http://{self.member.endpoint}/console/#/keys?prefix=app/")
+        self.page.open(f"{self.url}/console/#/keys?prefix=app/")
         self.sign_in("ada", "wrong")
         self.page.wait("document.getElementById('sign-in-state').innerText.includes('authentication failed')")
         self.assertTrue(self.page.evaluate("document.getElementById('keys').hidden"))
@@ -519,12 +531,51 @@ class Users(unittest.TestCase):
         self.page.evaluate("location.hash = '#/services'")
         self.page.wait("document.getElementById('service-count').innerText.includes('ada may not do this')")
         # As long as the tab is there.
-        self.page.open(f"http://{self.member.endpoint}/console/?again")
-        self.page.wait("document.querySelectorAll('.member').length === 1")
+        self.page.open(f"{self.url}/console/?again")
+        self.page.wait(f"document.querySelectorAll('.member').length === {self.count}")
+        # Every member has told its figures.
+        self.page.wait("!document.getElementById('members').innerText.includes('–')")
         self.page.click("#sign-out")
         self.page.wait("!document.getElementById('sign-in').hidden")
         self.assertTrue(self.page.evaluate("document.getElementById('overview').hidden"))
         self.assertEqual(self.page.evaluate("sessionStorage.length"), 0)
+
+    def test_a_user_watches_until_she_is_deleted(self):
+        self.page.open(f"{self.url}/console/#/keys?prefix=app/")
+        self.sign_in("ada", "adapw")
+        self.page.click("#watch")
+        self.page.wait("document.getElementById('events-state').innerText.startsWith('watching')")
+        self.as_root("put app/b new")
+        self.page.wait("document.querySelectorAll('#events li').length === 1")
+        self.as_root("user delete ada")
+        self.page.wait("!document.getElementById('sign-in').hidden")
+        self.assertEqual(self.page.evaluate("sessionStorage.length"), 0)
+
+    def test_the_next_user_sees_nothing_of_the_last(self):
+        self.page.open(f"{self.url}/console/#/keys")
+        self.sign_in("root", "rootpw")
+        self.page.wait("document.getElementById('rows').innerText.includes('unseen')")
+        self.page.click("#sign-out")
+        self.sign_in("ada", "adapw")
+        self.page.wait("document.getElementById('count').innerText.includes('ada may not do this')")
+        self.assertFalse(self.page.evaluate("document.body.textContent.includes('unseen')"))
+
+
+class UsersWithTLS(Users):
+    """The same with three members, whose client ports speak TLS and ask for no certificate."""
+
+    count = 3
+    scheme = "https"
+
+    @classmethod
+    def setUpClass(cls):
+        cls.authority = Authority(scratch("console-certificates")).make("member")
+        cls.trust = ("--cacert", cls.authority.file("ca.pem"))
+
+    def new_member(self, *arguments, **options):
+        member = SecureMember(*arguments, self.authority, **options)
+        member.extra = [flag for flag in member.extra if not flag.startswith("--trusted-ca-file")]
+        return member
 
 
 @unittest.skipUnless(CHROMIUM, "chromium is not installed")

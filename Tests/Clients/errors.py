@@ -2,9 +2,8 @@
 gRPC, and over the JSON gateway the HTTP status and the body. Where etcd 3.5.1 can be brought to say it, it is asked the
 same first, through both doors; where it says something else, the row names that.
 
-What cannot be raised:
+Those of users and roles are in `users.py`. What cannot be raised:
 
-- those of users and roles: there are none yet;
 - `member ID already exist`: ids are made of the addresses and the second, and addresses that are there are refused
   before. MembershipRulesTests has it;
 - `cluster ID mismatch`: said to peers only, on their own port;

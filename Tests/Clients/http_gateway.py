@@ -172,10 +172,10 @@ class Gateway(unittest.TestCase):
         self.assertEqual(self.post("/v3/kv/range", {"key": A, "nothing": [{"x": 1}]})[0], 200)
 
     def test_every_path_answers_as_its_method_does(self):
-        for path in ["auth/enable", "auth/user/list"]:
-            status, answer = self.post(f"/v3/{path}", "{}")
-            self.assertNotIn(status, (404, 405), path)
-            self.assertTrue("header" in answer or "code" in answer, path)
+        status, answer = self.post("/v3/auth/enable", "{}")
+        self.assertEqual((status, answer["message"]), (400, "etcdserver: root user does not exist"))
+        status, answer = self.post("/v3/auth/user/list", "{}")
+        self.assertEqual((status, list(answer)), (200, ["header"]))
         # Without a header, as etcd's (M10).
         self.assertEqual(self.post("/v3/maintenance/defragment", "{}"), (200, {}))
         # Its own "not found", which is not the path's.

@@ -11,6 +11,7 @@ import unittest
 
 from etcdctl_parity import ETCDCTLS
 from support.processes import MARTLET, environment, free_port, run_to_end, scratch
+from tls import Authority
 
 READY = "ready to serve client requests"
 
@@ -143,7 +144,11 @@ class Driver(unittest.TestCase):
         self.assertEqual(self.end(process), 0)
 
     def test_flags_of_a_control_plane(self):
-        """kubeadm's, but for TLS."""
+        """kubeadm's."""
+        authority = Authority(self.work / "pki").make("server")
+        (certificate, key), trusted = authority.pair("server"), authority.file("ca.pem")
+        self.client, self.peer = (url.replace("http:", "https:") for url in (self.client, self.peer))
+        flags = [f"cert-file={certificate}", f"key-file={key}", f"trusted-ca-file={trusted}", "client-cert-auth=true"]
         metrics = f"http://127.0.0.1:{free_port()}"
         process, _ = self.start(
             *self.usual(
@@ -152,7 +157,8 @@ class Driver(unittest.TestCase):
             "--watch-progress-notify-interval=5s", "--quota-backend-bytes=8589934592",
             "--auto-compaction-mode=periodic", "--auto-compaction-retention=8h", "--max-snapshots=0", "--max-wals=0",
             "--logger=zap", "--heartbeat-interval=200", "--election-timeout=2000", "--enable-pprof",
-            "--experimental-compaction-batch-limit=500")
+            "--experimental-compaction-batch-limit=500", *(side + flag for side in ("--", "--peer-") for flag in flags))
+        self.etcdctl("--cacert", trusted, "--cert", certificate, "--key", key, "endpoint", "health")
         self.assertIn("etcd_server_has_leader 1", run_to_end(["curl", "-s", f"{metrics}/metrics"])[1])
         self.assertEqual(self.end(process), 0)
 
