@@ -13,6 +13,7 @@ import time
 import unittest
 import urllib.parse
 
+from support.doors import http_connection
 from support.events import EventStream
 from support.processes import (
     ETCD_DIRECTORY,
@@ -49,9 +50,9 @@ class Answer:
         return f"{self.status} {self.headers} {self.body[:200]!r}"
 
 
-def ask(port, method, path, body=None, timeout=15, **headers):
+def ask(port, method, path, body=None, timeout=15, tls=None, **headers):
     """One request; header names with underscores."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout)
+    connection = http_connection(port, timeout, tls)
     try:
         names = {name.replace("_", "-"): value for name, value in headers.items()}
         connection.request(method, path, body, names)

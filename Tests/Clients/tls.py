@@ -1,7 +1,9 @@
-"""TLS as stock clients meet it: openssl, curl, etcdctl, and Python's own library; and between members."""
+"""TLS as stock clients meet it: openssl, curl, etcdctl, and Python's own library; and between members.
 
-import http.client
+The numbers go on from those of users.py: cases that were observed on etcd 3.6.14."""
+
 import json
+import pathlib
 import shutil
 import socket
 import ssl
@@ -10,92 +12,11 @@ import time
 import unittest
 
 from etcdctl_parity import ETCDCTLS
+from http_api import ask
+from support.callers import OK, Caller, Guarded, also_with_etcd, martlet_only
+from support.certificates import DNS, IP, Authority, SecureMember, knock
+from support.doors import GatewayCall, GRPCCall
 from support.processes import MARTLET, Cluster, Member, run_to_end, scratch
-
-HOSTS = "subjectAltName=DNS:localhost,IP:127.0.0.1\n"
-
-
-class Authority:
-    """Makes certificates with openssl, in a directory."""
-
-    def __init__(self, directory, name="ca"):
-        self.directory = directory
-        directory.mkdir(parents=True, exist_ok=True)
-        self.run(
-            "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2",
-            "-subj", f"/CN={name}", "-keyout", "ca.key", "-out", "ca.pem")
-
-    def run(self, *arguments):
-        subprocess.run(["openssl", *arguments], cwd=self.directory, check=True, capture_output=True)
-
-    def make(self, name, extensions=HOSTS):
-        self.run(
-            "req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-subj", f"/CN={name}",
-            "-keyout", f"{name}.key", "-out", f"{name}.csr")
-        (self.directory / f"{name}.ext").write_text(extensions)
-        self.run(
-            "x509", "-req", "-in", f"{name}.csr", "-CA", "ca.pem", "-CAkey", "ca.key", "-CAcreateserial", "-days", "2",
-            "-extfile", f"{name}.ext", "-out", f"{name}.pem")
-        return self
-
-    def file(self, name):
-        return str(self.directory / name)
-
-    def pair(self, name):
-        return self.file(f"{name}.pem"), self.file(f"{name}.key")
-
-    def context(self, name=None):
-        """What a client knows: whom it trusts, and what it shows."""
-        context = ssl.create_default_context(cafile=self.file("ca.pem"))
-        if name:
-            context.load_cert_chain(*self.pair(name))
-        return context
-
-
-class SecureMember(Member):
-    """One whose ports speak TLS only."""
-
-    def __init__(self, program, name, directory, authority, **options):
-        super().__init__(program, name, directory, **options)
-        self.authority = authority
-        certificate, key = authority.pair("member")
-        self.extra += [
-            f"--cert-file={certificate}", f"--key-file={key}", f"--trusted-ca-file={authority.file('ca.pem')}",
-            f"--peer-cert-file={certificate}", f"--peer-key-file={key}",
-            f"--peer-trusted-ca-file={authority.file('ca.pem')}"]
-
-    @property
-    def peer_url(self):
-        return f"https://127.0.0.1:{self.peer_port}"
-
-    @property
-    def client_url(self):
-        return f"https://{self.endpoint}"
-
-    def command(self, **replacing):
-        replacing.setdefault("listen_client_urls", self.client_url)
-        replacing.setdefault("advertise_client_urls", self.client_url)
-        return super().command(**replacing)
-
-    def http(self, path, method="GET", body=None, timeout=10, name="member"):
-        context = self.authority.context(name)
-        connection = http.client.HTTPSConnection("127.0.0.1", self.client_port, timeout=timeout, context=context)
-        try:
-            connection.request(method, path, body)
-            answer = connection.getresponse()
-            return answer.status, answer.read().decode()
-        finally:
-            connection.close()
-
-    def wait_for_log(self, words, seconds=10):
-        deadline = time.monotonic() + seconds
-        while True:
-            for line in self.log().splitlines():
-                if words in line:
-                    return line
-            if time.monotonic() > deadline:
-                raise AssertionError(f"the log of {self.name} has no \"{words}\": {self.last_log()}")
-            time.sleep(0.05)
 
 
 class ClientPort(unittest.TestCase):
@@ -136,13 +57,8 @@ class ClientPort(unittest.TestCase):
                 self.assertEqual(run_to_end([*common, "--cert", certificate, "--key", key, "put", "k", "v"])[0], 0)
                 self.assertEqual(
                     run_to_end([*common, "--cert", certificate, "--key", key, "get", "k"])[1], "k\nv\n")
-                self.assertNotEqual(run_to_end([*common, "--dial-timeout=1s", "--command-timeout=2s", "get", "k"])[0], 0)
-
-    def test_who_shows_no_certificate_is_refused(self):
-        self.assertNotEqual(self.curl(f"{self.member.client_url}/health", name=None)[0], 0)
-        line = json.loads(self.member.wait_for_log("client didn't provide a certificate"))
-        self.assertEqual(line["msg"], "rejected connection on client endpoint")
-        self.assertTrue(line["remote-addr"].startswith("127.0.0.1:"))
+                self.assertNotEqual(
+                    run_to_end([*common, "--dial-timeout=1s", "--command-timeout=2s", "get", "k"])[0], 0)
 
     def openssl(self, *arguments):
         certificate, key = self.authority.pair("alice")
@@ -153,7 +69,7 @@ class ClientPort(unittest.TestCase):
             timeout=20)
         return (done.stdout + done.stderr).decode(errors="replace")
 
-    def test_protocols_that_a_client_may_offer(self):
+    def test_77_protocols_that_a_client_may_offer(self):
         self.assertIn("ALPN protocol: h2", self.openssl("-alpn", "h2,http/1.1"))
         self.assertIn("ALPN protocol: http/1.1", self.openssl("-alpn", "http/1.1"))
         for arguments in (["-alpn", "http/1.1"], [], ["-servername", "any.name"]):
@@ -162,7 +78,7 @@ class ClientPort(unittest.TestCase):
         self.assertIn("no application protocol", self.openssl("-alpn", "foo"))
         self.member.wait_for_log("client requested unsupported application protocols")
 
-    def test_clear_text_is_refused_and_silence_ends(self):
+    def test_76_clear_text_is_refused_and_silence_ends(self):
         with socket.create_connection(("127.0.0.1", self.member.client_port), timeout=15) as plain, \
                 socket.create_connection(("127.0.0.1", self.member.client_port), timeout=15) as silent:
             begin = time.monotonic()
@@ -171,17 +87,6 @@ class ClientPort(unittest.TestCase):
             self.member.wait_for_log("first record does not look like a TLS handshake")
             self.assertEqual(silent.recv(100), b"")
             self.assertAlmostEqual(time.monotonic() - begin, 10, delta=2)
-
-    def test_a_certificate_that_is_replaced_is_shown_at_once(self):
-        def shown():
-            with socket.create_connection(("127.0.0.1", self.member.client_port), timeout=10) as connection:
-                with self.authority.context("alice").wrap_socket(connection, server_hostname="localhost") as secure:
-                    return secure.getpeercert(binary_form=True)
-
-        before = shown()
-        self.authority.make("member")
-        self.assertNotEqual(shown(), before)
-        self.assertEqual(self.member.http("/health")[0], 200)
 
     def test_metrics_tell_when_the_certificate_ends(self):
         for line in self.member.http("/metrics")[1].splitlines():
@@ -195,22 +100,6 @@ class Ports(unittest.TestCase):
     def setUp(self):
         self.directory = scratch("tls-ports")
         self.authority = Authority(self.directory / "certificates").make("member")
-
-    def test_one_port_speaks_both_and_only_as_new_as_it_may(self):
-        member = SecureMember(MARTLET, "m1", self.directory, self.authority)
-        both = f"http://{member.endpoint},https://{member.endpoint}"
-        member.extra += ["--tls-max-version=TLS1.2", "--host-whitelist=127.0.0.1"]
-        member.start(listen_client_urls=both, advertise_client_urls=both)
-        self.addCleanup(member.kill)
-        self.assertEqual(Member.http(member, "/health")[0], 200)
-        context = self.authority.context("member")
-        context.minimum_version = ssl.TLSVersion.TLSv1_3
-        with self.assertRaisesRegex(ssl.SSLError, "(?i)protocol.version"):
-            with socket.create_connection(("127.0.0.1", member.client_port)) as connection:
-                context.wrap_socket(connection, server_hostname="localhost")
-        code, out, _ = run_to_end(["curl", "-s", "-o", "/dev/null", "-w", "%{http_code}", "-H", "Host: evil.example",
-                                   f"http://{member.endpoint}/version"])
-        self.assertEqual(out, "421")
 
     def test_a_certificate_of_its_own_making(self):
         member = Member(MARTLET, "m1", self.directory)
@@ -239,6 +128,148 @@ class Ports(unittest.TestCase):
                 self.assertFalse(member.data.exists())
 
 
+@also_with_etcd
+class Handshakes(Guarded):
+    """Who is refused hears `certificate_unknown` from Martlet whatever the reason; the log has it (decision 0032)."""
+
+    def knock(self, name, port=None):
+        return knock(port or self.member.client_port, self.authority.context(name))
+
+    def refused(self, name, alert, words, endpoint="client"):
+        self.assertEqual(self.knock(name, getattr(self.member, endpoint + "_port")), alert)
+        line = json.loads(self.member.wait_for_log(words))
+        self.assertEqual(line["msg"], self.ours(f"rejected connection on {endpoint} endpoint", "rejected connection"))
+        self.assertTrue(line["remote-addr"].startswith("127.0.0.1:"))
+
+    def stranger(self):
+        other = Authority(self.directory / "other", "other").make("stranger")
+        for path in other.pair("stranger"):
+            shutil.copy(path, self.authority.directory)
+        return other
+
+    def test_69_an_authority_alone_makes_clients_show_a_certificate(self):
+        self.start(secure=True)
+        self.refused(
+            None, self.ours("certificate_required", "bad_certificate"), "tls: client didn't provide a certificate")
+
+    def test_70_certificates_of_another_authority_time_or_use_are_refused(self):
+        self.start(secure=True)
+        self.stranger()
+        self.authority.write("old", days=(-2, -1)).write("early", days=(1, 2))
+        self.authority.make("server", "extendedKeyUsage=serverAuth\n")
+        for name, words in [
+            ("stranger", "x509: certificate signed by unknown authority"),
+            ("old", "x509: certificate has expired or is not yet valid: current time "),
+            ("old", " is after "),
+            ("early", " is before "),
+            ("server", "x509: certificate specifies an incompatible key usage"),
+        ]:
+            with self.subTest(name):
+                self.refused(name, self.ours("certificate_unknown", "bad_certificate"), words)
+
+    def revocation(self, form):
+        self.start("--client-crl-file=" + self.authority.write("alice").write("bob").revoke("bob", form), secure=True)
+        for revoked, other in [("bob", "alice"), ("alice", "bob")]:
+            self.authority.revoke(revoked, form)
+            words = f"transport: certificate serial 41{revoked.encode().hex()} revoked"
+            self.refused(revoked, self.ours("certificate_unknown", "closed"), words)
+            self.assertEqual(self.knock(other), 200)
+
+    def test_71_the_list_of_revoked_certificates_counts_as_it_is_now(self):
+        self.revocation("DER")
+
+    @martlet_only("etcd 3.6 refuses every client in both cases")
+    def test_72_the_list_may_be_pem_and_stays_in_force_when_its_file_is_gone(self):
+        self.revocation("PEM")
+        (self.authority.directory / "revoked").unlink()
+        self.assertEqual((self.knock("alice"), self.knock("bob")), ("certificate_unknown", 200))
+
+    def test_73_a_new_pair_is_shown_at_once_and_half_of_one_is_not(self):
+        def shown():
+            with socket.create_connection(("127.0.0.1", self.member.client_port), timeout=10) as connection:
+                with self.authority.context("new").wrap_socket(connection, server_hostname="localhost") as secure:
+                    return secure.getpeercert()["subject"][0][0][1]
+
+        self.start(secure=True)
+        certificate, key = self.authority.make("new").pair("new")
+        shutil.copy(certificate, self.authority.file("member.pem"))
+        self.assertEqual(self.knock("new"), self.ours(200, "internal_error"))  # the last good pair stays
+        self.member.wait_for_log("tls: private key does not match public key")
+        shutil.copy(key, self.authority.file("member.key"))
+        self.assertEqual(shown(), "new")
+
+    def test_74_a_new_authority_counts_without_a_restart(self):
+        self.start(secure=True)
+        with open(self.authority.file("ca.pem"), "a") as bundle:
+            bundle.write(pathlib.Path(self.stranger().file("ca.pem")).read_text())
+        self.assertEqual(self.knock("stranger"), self.ours(200, "bad_certificate"))
+
+    @martlet_only("3.5.1 serves only one of the two")
+    def test_75_one_port_speaks_with_and_without_tls(self):
+        self.member = self.new_member(secure=True)
+        self.member.start(listen_client_urls=f"http://{self.member.endpoint},https://{self.member.endpoint}")
+        for door in (GRPCCall, GatewayCall):
+            for tls in (None, self.authority.context("member")):
+                self.expect(OK, Caller(self.member, door, tls=tls).Put(key="a"))
+
+    @martlet_only("3.5.1 has no such flags")
+    def test_78_versions_outside_the_limits_are_refused(self):
+        old, new = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
+        for flag, good, bad in [("--tls-max-version=TLS1.2", old, new), ("--tls-min-version=TLS1.3", new, old)]:
+            self.start(flag, secure=True)
+            for version, expected in [(good, 200), (bad, "protocol_version")]:
+                tls = self.authority.context("member")
+                tls.minimum_version = tls.maximum_version = version
+                self.assertEqual(knock(self.member.client_port, tls), expected)
+            self.member.wait_for_log("tls: client offered only unsupported versions")
+
+    def test_79_a_peer_comes_from_where_its_certificate_says(self):
+        self.start("--peer-client-cert-auth", secure=True)
+        self.authority.write("far", others=[(IP, bytes([10, 1, 2, 3]))]).write("lost", others=[(DNS, "a.invalid")])
+        self.authority.write("bare").write("near", others=[(DNS, "localhost")])
+        alert = self.ours("certificate_unknown", "closed")
+        self.refused("far", alert, "x509: certificate is valid for 10.1.2.3, not 127.0.0.1", "peer")
+        self.refused("lost", alert, r'tls: \"127.0.0.1\" does not match any of DNSNames [\"a.invalid\"]', "peer")
+        self.assertEqual([self.knock(name, self.member.peer_port) for name in ("bare", "near")], [200, 200])
+
+    def test_80_a_peer_has_an_allowed_common_name(self):
+        self.start("--peer-cert-allowed-cn=member", secure=True)
+        for name in ("bob", "member\0", "Member"):
+            self.authority.write("peer", [name])
+            alert = self.ours("certificate_unknown", "bad_certificate")
+            self.refused("peer", alert, "client certificate authentication failed", "peer")
+        self.assertEqual(self.knock("member", self.member.peer_port), 200)
+
+    def test_81_the_list_of_hosts_is_for_http_and_not_for_grpc(self):
+        self.start("--host-whitelist=127.0.0.1")
+        self.assertEqual(ask(self.member.client_port, "GET", "/version", host="evil.example").status, 421)
+        self.expect(OK, self.nobody.Range(key="a"))  # asks for the host "test"
+
+    @martlet_only("etcd closes the connection without an alert")
+    def test_a_session_is_not_taken_up_again_after_its_certificate_was_revoked(self):
+        self.start("--client-crl-file=" + self.authority.write("alice").revoke("bob"), secure=True)
+        tls = self.authority.context("alice")
+        session = self.resume(tls, None, "/version")[1]
+        self.authority.revoke("alice")
+        self.assertRaises(OSError, self.resume, tls, session, "/version")
+
+    @martlet_only("etcd has no such route")
+    def test_a_session_that_is_taken_up_again_is_of_the_same_user(self):
+        self.start_with_users("--client-cert-auth", secure=True)
+        for version in (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3):
+            tls, session = self.certified("ab").tls, None
+            tls.maximum_version = version
+            for path, expected in [("/key/a", 404), ("/key/a", 404), ("/key/z", 403)]:
+                status, session = self.resume(tls, session, path)
+                self.assertEqual(status, expected, version)
+
+    def resume(self, tls, session, path):
+        plain = socket.create_connection(("127.0.0.1", self.member.client_port), timeout=10)
+        with tls.wrap_socket(plain, server_hostname="localhost", session=session) as secure:
+            secure.sendall(f"GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n".encode())
+            return int(secure.recv(4096).split()[1]), secure.session
+
+
 class Members(unittest.TestCase):
     def test_three_members_with_mutual_tls(self):
         cluster = Cluster(MARTLET, "tls-members")
@@ -262,7 +293,8 @@ class Members(unittest.TestCase):
         cluster.members[0].wait_for_log("rejected connection on peer endpoint")
         certificate, key = authority.pair("member")
         code, out, err = run_to_end(
-            ["curl", "-sS", "--http1.1", "--cacert", authority.file("ca.pem"), "--cert", certificate, "--key", key, url])
+            ["curl", "-sS", "--http1.1", "--cacert", authority.file("ca.pem"), "--cert", certificate, "--key", key,
+             url])
         self.assertEqual(len(json.loads(out)), 3, err)
 
         # One is lost with its disk, and another one takes its place by itself; snapshots go the same way.

@@ -1,296 +1,524 @@
-"""Users, roles and tokens over the JSON gateway: codes and texts are etcd's, but where a row says what is better here.
+"""Users, roles, tokens and certificates as identity: codes and texts, over gRPC and through the JSON gateway.
 
-With `USERS_ENDPOINT=http://host:port` the rows run against that server, which has to be new and empty: they were made by
-running them against etcd 3.6."""
+The numbers are those of cases that were observed on etcd 3.6.14; tls.py goes on with them. They are played against etcd
+3.5.1 too, where that agrees with 3.6. `ours(martlet, etcd)` marks what is different on purpose (decision 0033).
+support/callers.py has the users and their rights."""
 
 import base64
-import json
-import os
+import hmac
 import threading
 import time
 import unittest
-import urllib.error
-import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
-from support.processes import MARTLET, Member, scratch
+from bad_directories import start_and_fail
+from http_api import ask, eventually
+from support.callers import (
+    BAD_LOGIN, BAD_TOKEN, DENIED, EMPTY_NAME, NO_USER, OK, PASSWORD, READ, READWRITE, Guarded, also_with_etcd,
+    everywhere, for_urls, grpc_only, martlet_only, reason, span,
+)
+from support.certificates import DNS, EMAIL, URI
+from support.doors import GatewayCall, GRPCCall
+from support.pairs import ACTIVATE, NOSPACE
+from support.processes import member_id
 
-ENDPOINT = os.environ.get("USERS_ENDPOINT")
-
-EMPTY_NAME = (3, "etcdserver: user name is empty")
-DENIED = (7, "etcdserver: permission denied")
-BAD_TOKEN = (16, "etcdserver: invalid auth token")
 BAD_MANAGEMENT = (3, "etcdserver: invalid auth management")
-BAD_LOGIN = (3, "etcdserver: authentication failed, invalid user ID or password")
-NO_USER = (9, "etcdserver: user name not found")
-NO_ROLE = (9, "etcdserver: role name not found")
-OK = 0
+NO_LEASE = (5, "etcdserver: requested lease not found")
+NO_PASSWORD = (2, "auth: authentication failed, password was given for no password user")
+TIMED_OUT = (14, "etcdserver: request timed out")
 
 
-def b(text):
-    return base64.b64encode(text.encode() if isinstance(text, str) else text).decode()
+@everywhere
+class BeforeUsersCount(Guarded):
+    def setUp(self):
+        super().setUp()
+        self.start().add_user("ada", (READ, "a", "b"))
 
-
-def wide(key, end):
-    return {"key": b(key), "range_end": b(end)}
-
-
-class Users(unittest.TestCase):
-    """One life of a cluster, in order: users are made, count, and do not count any more."""
-
-    @classmethod
-    def setUpClass(cls):
-        cls.endpoint = ENDPOINT
-        if not ENDPOINT:
-            cls.member = Member(MARTLET, "m1", scratch("users")).start()
-            cls.endpoint = "http://" + cls.member.endpoint
-
-    @classmethod
-    def tearDownClass(cls):
-        if not ENDPOINT:
-            cls.member.stop()
-
-    def ask(self, path, body=None, token=None, timeout=10, field="Authorization"):
-        """OK, or a code and a text; the answer itself is in `self.answer`."""
-        fields = {} if token is None else {field: token}
-        request = urllib.request.Request(f"{self.endpoint}/v3/{path}", json.dumps(body or {}).encode(), fields)
-        try:
-            with urllib.request.urlopen(request, timeout=timeout) as answer:
-                self.answer = json.load(answer)
-                return OK
-        except urllib.error.HTTPError as error:
-            said = json.load(error)
-            return said["code"], said["message"]
-
-    def login(self, name, password="pw"):
-        self.assertEqual(self.ask("auth/authenticate", {"name": name, "password": password}), OK)
-        return self.answer["token"]
-
-    def get(self, key, token=None, **more):
-        return self.ask("kv/range", {"key": b(key), **more}, token)
-
-    def put(self, key, token=None, **more):
-        return self.ask("kv/put", {"key": b(key), "value": b("v"), **more}, token)
-
-    def expect(self, *rows):
-        for number, (what, found, expected) in enumerate(rows):
-            with self.subTest(number=number, what=what):
-                self.assertEqual(found(), expected)
-
-    def test_1_before_users_count(self):
-        """Rows 1 to 12."""
-        ask = self.ask
+    def test_01_nobody_logs_in(self):
         self.expect(
-            ("login", lambda: ask("auth/authenticate", {"name": "a", "password": "b"}),
-             (9, "etcdserver: authentication is not enabled")),
-            ("no root", lambda: ask("auth/enable"), (9, "etcdserver: root user does not exist")),
-            ("root", lambda: ask("auth/user/add", {"name": "root", "password": "pw"}), OK),
-            ("no role", lambda: ask("auth/enable"), (9, "etcdserver: root user does not have root role")),
-            ("no name", lambda: ask("auth/user/add", {"name": "", "password": "pw"}), EMPTY_NAME),
-            ("twice", lambda: ask("auth/user/add", {"name": "root", "password": "pw"}),
-             (9, "etcdserver: user name already exists")),
-            ("long", lambda: ask("auth/user/add", {"name": "long", "password": "p" * 73}),
-             (2, "bcrypt: password length exceeds 72 bytes")),
-            ("role without a name", lambda: ask("auth/role/add", {"name": ""}), (3, "etcdserver: role name is empty")),
-            ("role", lambda: ask("auth/role/add", {"name": "r1"}), OK),
-            ("role twice", lambda: ask("auth/role/add", {"name": "r1"}), (9, "etcdserver: role name already exists")),
-            ("to nobody", lambda: ask("auth/user/grant", {"user": "x", "role": "r1"}), NO_USER),
-            ("no such role", lambda: ask("auth/user/grant", {"user": "root", "role": "x"}), NO_ROLE),
-            ("not held", lambda: ask("auth/user/revoke", {"name": "root", "role": "r1"}),
-             (9, "etcdserver: role is not granted to the user")),
-            ("no permission", lambda: ask("auth/role/grant", {"name": "r1"}), (3, "etcdserver: permission not given")),
-            ("no key", lambda: ask("auth/role/grant", {"name": "r1", "perm": {"permType": "READ"}}), BAD_MANAGEMENT),
-            ("reversed", lambda: ask("auth/role/grant", {"name": "r1", "perm": wide("b", "a")}), BAD_MANAGEMENT),
-            ("empty", lambda: ask("auth/role/grant", {"name": "r1", "perm": wide("a", "a")}), BAD_MANAGEMENT),
-            ("grant", lambda: ask("auth/role/grant", {"name": "r1", "perm": {"permType": 2, **wide("a", "b")}}), OK),
-            ("another end", lambda: ask("auth/role/revoke", {"role": "r1", **wide("a", "c")}),
-             (9, "etcdserver: permission is not granted to the role")),
-            ("disable", lambda: ask("auth/disable"), OK),
-            ("any token will do", lambda: self.get("a", "zz"), OK),
-        )
+            (9, "etcdserver: authentication is not enabled"), self.nobody.Authenticate(name="ada", password=PASSWORD))
 
-    def role(self, name, *permissions):
-        self.assertEqual(self.ask("auth/role/add", {"name": name}), OK)
-        for kind, key, end in permissions:
-            permission = {"permType": kind, **wide(key, end)}
-            self.assertEqual(self.ask("auth/role/grant", {"name": name, "perm": permission}), OK)
+    def test_02_03_enabling_takes_a_root_with_the_role_root(self):
+        self.expect((9, "etcdserver: root user does not exist"), self.nobody.AuthEnable())
+        self.nobody.add_user("root")
+        self.expect((9, "etcdserver: root user does not have root role"), self.nobody.AuthEnable())
 
-    def user(self, name, *roles):
-        self.assertEqual(self.ask("auth/user/add", {"name": name, "password": "pw"}), OK)
-        for role in roles:
-            self.assertEqual(self.ask("auth/user/grant", {"user": name, "role": role}), OK)
+    def test_04_06_users_and_roles_have_names_of_their_own(self):
+        self.expect(EMPTY_NAME, self.nobody.UserAdd(name="", password="p"))
+        self.expect((9, "etcdserver: user name already exists"), self.nobody.UserAdd(name="ada", password="p"))
+        self.expect((3, "etcdserver: role name is empty"), self.nobody.RoleAdd(name=""))
+        self.expect((9, "etcdserver: role name already exists"), self.nobody.RoleAdd(name="ada0"))
 
-    def test_2_with_users(self):
-        """Rows 13 to 45, on one member."""
-        self.role("r2", ("READWRITE", "b", "c"))
-        self.role("pt", ("READWRITE", "k", ""))
-        self.role("fk", ("READWRITE", "m", "\0"))
-        self.role("wo", ("WRITE", "w", "x"))
-        self.role("ro", ("READ", "w", "x"))
-        for name, roles in {"ab": ["r1", "r2"], "pt": ["pt"], "fk": ["fk"], "wo": ["wo"], "ro": ["ro"], "no": []}.items():
-            self.user(name, *roles)
-        self.assertEqual(self.ask("auth/role/add", {"name": "root"}), OK)
-        self.assertEqual(self.ask("auth/user/grant", {"user": "root", "role": "root"}), OK)
-        self.assertEqual(self.put("z"), OK)
-        open_watch = Watch(self.endpoint, {"key": b("a")})
-        self.assertIn("created", open_watch.next())
-        self.assertEqual(self.ask("auth/enable"), OK)
+    @martlet_only("3.5.1 cuts it off")
+    def test_05_a_password_has_72_bytes_at_most(self):
+        self.expect((2, "bcrypt: password length exceeds 72 bytes"), self.nobody.UserAdd(name="u", password="p" * 73))
+        self.expect(OK, self.nobody.UserAdd(name="u", password="p" * 72))
 
-        ask, get, put = self.ask, self.get, self.put
-        token = {name: self.login(name) for name in ["root", "ab", "pt", "fk", "wo", "ro", "no"]}
-        root, ab, pt, fk, wo, ro, no = token.values()
+    def test_07_08_11_what_is_not_there_is_neither_granted_nor_revoked(self):
+        self.expect(NO_USER, self.nobody.UserGrantRole(user="x", role="ada0"))
+        self.expect((9, "etcdserver: role name not found"), self.nobody.UserGrantRole(user="ada", role="x"))
         self.expect(
-            ("wrong password", lambda: ask("auth/authenticate", {"name": "ab", "password": "x"}), BAD_LOGIN),
-            ("unknown user", lambda: ask("auth/authenticate", {"name": "xx", "password": "x"}), BAD_LOGIN),
-            ("no name", lambda: ask("auth/authenticate", {"name": "", "password": "x"}), BAD_LOGIN),
-            ("a bad token does not matter", lambda: ask("auth/authenticate", {"name": "ab", "password": "pw"}, "zz"), OK),
-            ("enabled already", lambda: ask("auth/enable", token=root), OK),
-            ("enable, nobody", lambda: ask("auth/enable"), EMPTY_NAME),
-        )
-        for path in ["kv/range", "kv/put"]:
-            self.expect((path, lambda path=path: ask(path, {"key": b("a")}), EMPTY_NAME))
-        for path in ["kv/compaction", "lease/grant", "maintenance/status", "cluster/member/list", "auth/status",
-                     "auth/user/list", "maintenance/hash", "maintenance/alarm", "maintenance/defragment"]:
-            self.expect((path, lambda path=path: ask(path, {"revision": 1, "TTL": 60}), EMPTY_NAME))
-        for bad in ["bogus", "", "a.b.1", "bearer " + root]:
-            self.expect((bad, lambda bad=bad: get("a", bad), BAD_TOKEN))
+            (9, "etcdserver: role is not granted to the user"), self.nobody.UserRevokeRole(name="ada", role="x"))
         self.expect(
-            ("with the word", lambda: get("a", "Bearer " + root), OK),
-            ("nobody, no key", lambda: get(""), (3, "etcdserver: key is not provided")),
-            ("both ranges", lambda: get("a", ab, range_end=b("c")), OK),
-            ("one key more", lambda: get("a", ab, range_end=b("c\0")), DENIED),
-            ("delete", lambda: ask("kv/deleterange", wide("a", "c"), ab), OK),
-            ("a point", lambda: get("k", pt), OK),
-            ("a point as a range", lambda: get("k", pt, range_end=b("k\0")), OK),
-            ("more than the point", lambda: get("k", pt, range_end=b("k\0\0")), DENIED),
-            ("from m on", lambda: get("m", fk, range_end=b("\0")), OK),
-            ("up to 0xff", lambda: get("n", fk, range_end=b(b"\xff")), OK),
-            ("from l on", lambda: get("l", fk, range_end=b("\0")), DENIED),
-            ("everything", lambda: get("\0", fk, range_end=b("\0")), DENIED),
-            ("write only: put", lambda: put("w1", wo), OK),
-            ("write only: put, and see", lambda: put("w1", wo, prev_kv=True), DENIED),
-            ("write only: delete, and see", lambda: ask("kv/deleterange", {"key": b("w1"), "prev_kv": True}, wo), DENIED),
-            ("write only: get", lambda: get("w1", wo), DENIED),
-            ("read only: nothing there", lambda: get("wzz", ro), OK),
-            ("read only: elsewhere", lambda: get("qqq", ro), DENIED),
-            ("denied before future", lambda: get("z", no, revision=99999), DENIED),
-        )
-        key, far = b("w1"), b("z")
+            (9, "etcdserver: permission is not granted to the role"),
+            self.nobody.RoleRevokePermission(role="ada0", **span("a", "c")))
+
+    def test_09_10_a_permission_is_for_some_keys(self):
+        self.expect((3, "etcdserver: permission not given"), self.nobody.RoleGrantPermission(name="ada0"))
+        for keys in ({"key": ""}, span("b", "a"), span("a", "a")):
+            granted = self.nobody.RoleGrantPermission(name="ada0", perm=keys)
+            self.expect(self.ours(BAD_MANAGEMENT, OK), granted)  # as 3.6
+
+    def test_12_disabling_does_nothing_and_tokens_are_not_looked_at(self):
+        self.expect(OK, self.nobody.AuthDisable())
+        self.expect(self.ours(OK, BAD_TOKEN), self.nobody.showing("zz").Range(key="a"))  # as 3.6
+
+    @martlet_only("etcd keeps the wider right beside the new one, and stores any type")
+    def test_a_permission_replaces_that_for_the_same_keys_and_has_a_known_type(self):
+        for kind in (READWRITE, READ):
+            self.expect(OK, self.nobody.RoleGrantPermission(name="ada0", perm={"permType": kind, **span("a", "c")}))
+        self.assertEqual(self.nobody.RoleGrantPermission(name="ada0", perm={"permType": 7, "key": "q"})[0], 3)
+        self.assertCountEqual(self.nobody.RoleGet(role="ada0").answer["perm"], [span(b"a", b"b"), span(b"a", b"c")])
+
+    def test_42_a_watch_of_nobody_ends_when_users_are_enabled(self):
+        watch = self.watch(self.nobody, "a")
+        self.enable_users()
+        self.expect(OK, self.root.Put(key="a"))
+        said = watch.next()
+        self.assertEqual(
+            (said.get("cancel_reason"), "events" in said), self.ours((reason(EMPTY_NAME), False), (None, True)))
+
+    @martlet_only("3.5.1 lets anybody keep leases alive")
+    @grpc_only("a request's body has ended by then; intruders.py has it for WebSockets")
+    def test_43_so_does_a_stream_of_keep_alives(self):
+        self.nobody.LeaseGrant(ID=5, TTL=60)
+        stream = self.nobody.open("LeaseKeepAlive", {"ID": 5})
+        self.addCleanup(stream.close)
+        self.assertEqual(stream.next()["TTL"], 60)
+        self.enable_users()
+        stream.send({"ID": 5})
+        self.assertEqual(stream.next(), EMPTY_NAME)
+
+
+@everywhere
+class WhoAsks(Guarded):
+    def setUp(self):
+        super().setUp()
+        self.start_with_users()
+
+    def test_13_14_wrong_logins_get_the_same_answer(self):
+        self.expect(BAD_LOGIN, *(self.nobody.Authenticate(name=name, password="x") for name in ("ab", "unknown", "")))
+        self.expect(OK, self.root.UserAdd(name="bare", options={"no_password": True}))
+        for password in ("x", ""):
+            self.expect(self.ours(BAD_LOGIN, NO_PASSWORD), self.nobody.Authenticate(name="bare", password=password))
+
+    def test_15_a_bad_token_does_not_keep_from_logging_in(self):
+        self.expect(OK, self.nobody.showing("zz").Authenticate(name="ab", password=PASSWORD))
+
+    def test_16_enabling_again_is_for_root_and_changes_nothing(self):
+        before = self.root.AuthStatus().answer["authRevision"]
+        self.expect(OK, self.root.AuthEnable())
+        self.expect(EMPTY_NAME, self.nobody.AuthEnable())
+        self.assertEqual(self.root.AuthStatus().answer["authRevision"], before)
+
+    def test_17_nobody_gets_at_keys_or_users(self):
+        self.expect(EMPTY_NAME, self.nobody.Range(key="a"), self.nobody.Put(key="a"), self.nobody.AuthStatus())
+
+    @martlet_only("3.5.1 answers most of them")
+    def test_17_nor_at_anything_else(self):
+        nobody = self.nobody
         self.expect(
-            ("compare what may be written only", lambda: ask(
-                "kv/txn", {"compare": [{"key": key, "target": "VERSION", "version": 1}]}, wo), DENIED),
-            ("the branch that will not run", lambda: ask(
-                "kv/txn", {"success": [{"requestPut": {"key": key}}], "failure": [{"requestPut": {"key": far}}]}, wo),
-             DENIED),
-            ("nested", lambda: ask("kv/txn", {"success": [
-                {"requestTxn": {"success": [{"requestRange": {"key": far}}]}}]}, wo), DENIED),
-            ("nested, and see", lambda: ask("kv/txn", {"success": [
-                {"requestTxn": {"success": [{"requestPut": {"key": key, "prev_kv": True}}]}}]}, wo), DENIED),
-            ("compare a range", lambda: ask(
-                "kv/txn", {"compare": [{**wide("w", "x"), "target": "VERSION", "result": "GREATER"}]}, ro), OK),
-            ("compare too wide a range", lambda: ask(
-                "kv/txn", {"compare": [{**wide("w", "z"), "target": "VERSION", "result": "GREATER"}]}, ro), DENIED),
-            ("no such lease", lambda: put("w1", wo, lease=77), (5, "etcdserver: requested lease not found")),
-            ("no such lease, and no right", lambda: put("z", no, lease=77), DENIED),
-        )
-        # A lease to which root has attached a key that the others may not touch.
-        self.assertEqual(ask("lease/grant", {"TTL": 600, "ID": 5}, no), OK)
-        self.assertEqual(put("z", root, lease=5), OK)
+            EMPTY_NAME, nobody.Compact(revision=1), nobody.LeaseGrant(TTL=60), nobody.Status(), nobody.MemberList(),
+            nobody.Snapshot())
+
+    def test_18_19_a_bad_token_gets_no_second_try(self):
+        good = self.root.token
+        for metadata in (
+            [("token", "bogus")], [("token", "")], [("token", "a.b.1")], [("authorization", "bearer " + good)],
+            [("token", "bogus"), ("authorization", good)],
+        ):
+            self.expect(BAD_TOKEN, self.nobody.but(metadata=metadata, name=metadata).Range(key="a"))
+
+    @martlet_only("etcd waits for that entry of its log until the caller's deadline")
+    def test_20_a_token_from_the_future_is_refused_at_once(self):
+        caller = self.nobody.but(metadata=[("token", "abc.99999999"), ("grpc-timeout", "3S")])
+        begin = time.monotonic()
+        self.expect(BAD_TOKEN, caller.Range(key="a"))
+        self.assertLess(time.monotonic() - begin, 2)
+
+    def test_21_22_the_form_of_a_request_is_looked_at_first(self):
+        self.expect((3, "etcdserver: key is not provided"), self.nobody.Range(key=""))
+        self.expect((3, "etcdserver: key not found"), self.nobody.Txn(success=[{}]))
+        self.expect((3, "etcdserver: given member URLs are invalid"), self.nobody.MemberAdd(peerURLs=["foo"]))
+
+    def test_23_an_empty_transaction_and_health_are_for_everybody(self):
+        self.expect(OK, self.nobody.Txn())
+        self.assertEqual(self.nobody.but(door=GRPCCall).Check().answer, {"status": 1})
+
+    def test_44_tokens_end_with_the_password_with_the_user_and_with_disabling(self):
+        self.expect(OK, self.ab.Range(key="a"), self.point.Range(key="k"))
+        self.expect(OK, self.root.UserChangePassword(name="ab", password="new"), self.root.UserDelete(name="point"))
+        self.expect(BAD_TOKEN, self.ab.Range(key="a"), self.point.Range(key="k"))
+        self.root.add_user("point")
+        self.expect(BAD_TOKEN, self.point.Range(key="k"))
+        self.expect(OK, self.root.AuthDisable(), self.nobody.Range(key="z"), self.nobody.AuthEnable())
+        self.expect(BAD_TOKEN, self.root.Range(key="a"))
+        self.expect(OK, self.nobody.login("root").Range(key="a"))
+        self.expect(BAD_TOKEN, self.root.Range(key="a"))
+
+    def test_44_tokens_outlive_a_restart(self):
+        self.expect(OK, self.ab.Put(key="a"))
+        self.member.stop()
+        self.member.start()
+        self.expect(self.ours(OK, BAD_TOKEN), self.ab.Range(key="a"))
+
+    def test_54_a_hash_may_stand_for_a_new_password(self):
+        hashed = base64.b64encode(b"$2a$04$abcdefghijklmnopqrstuuA9PDQlq4IlCrKHqaFK5eYwoS3YVpnn6").decode()
+        self.expect(OK, self.root.UserChangePassword(name="ab", hashedPassword=hashed))
+        self.expect(OK, self.nobody.Authenticate(name="ab", password="from elsewhere"))
+        self.expect(BAD_LOGIN, self.nobody.Authenticate(name="ab", password=PASSWORD))
+        self.expect(NO_PASSWORD, self.root.UserChangePassword(name="ab", hashedPassword="no Base64!"))
+
+
+@everywhere
+class Rights(Guarded):
+    def setUp(self):
+        super().setUp()
+        self.start_with_users()
+
+    def test_24_ranges_that_touch_are_one(self):
+        self.expect(OK, self.ab.Range(**span("a", "c")), self.ab.DeleteRange(**span("a", "c")))
+        self.expect(DENIED, self.ab.Range(**span("a", "c\0")))
+
+    def test_25_a_key_is_a_range_of_one(self):
+        self.expect(OK, self.point.Range(key="k"), self.point.Range(**span("k", "k\0")))
+        self.expect(DENIED, self.point.Range(**span("k", "k\0\0")))
+
+    def test_26_a_right_may_have_no_end(self):
+        self.expect(OK, self.from_m.Range(**span("m", "\0")), self.from_m.Range(**span("n", b"\xff")))
+        self.expect(DENIED, self.from_m.Range(**span("l", "\0")), self.from_m.Range(**span("\0", "\0")))
+
+    def test_27_who_may_only_write_sees_nothing(self):
+        self.expect(OK, self.writer.Put(key="w1"))
         self.expect(
-            ("attach", lambda: put("w1", wo, lease=5), DENIED),
-            ("revoke", lambda: ask("lease/revoke", {"ID": 5}, wo), DENIED),
-            ("its keys", lambda: ask("lease/timetolive", {"ID": 5, "keys": True}, wo), DENIED),
-            ("all leases", lambda: ask("lease/leases", token=wo), DENIED),
-            ("its time", lambda: ask("lease/timetolive", {"ID": 5}, wo), OK),
-            ("revoke none", lambda: ask("lease/revoke", {"ID": 6}, wo), (5, "etcdserver: requested lease not found")),
-            ("status", lambda: ask("maintenance/status", token=no), OK),
-            ("members", lambda: ask("cluster/member/list", token=no), OK),
-            ("alarms", lambda: ask("maintenance/alarm", {"action": "GET"}, no), OK),
-            ("myself", lambda: ask("auth/user/get", {"name": "no"}, no), OK),
-            ("another", lambda: ask("auth/user/get", {"name": "ab"}, no), DENIED),
-            ("nobody", lambda: ask("auth/user/get", {"name": "xx"}, no), DENIED),
-            ("a role", lambda: ask("auth/role/get", {"role": "xx"}, no), DENIED),
-            ("my password", lambda: ask("auth/user/changepw", {"name": "no", "password": "x"}, no), DENIED),
-            ("compact", lambda: ask("kv/compaction", {"revision": 1}, no), DENIED),
-            ("delete root", lambda: ask("auth/user/delete", {"name": "root"}, root), BAD_MANAGEMENT),
-            ("delete its role", lambda: ask("auth/role/delete", {"role": "root"}, root), BAD_MANAGEMENT),
-            ("take its role", lambda: ask("auth/user/revoke", {"name": "root", "role": "root"}, root), BAD_MANAGEMENT),
-        )
+            DENIED, self.writer.Put(key="w1", prev_kv=True), self.writer.DeleteRange(key="w1", prev_kv=True),
+            self.writer.Range(key="w1"))
 
-        # Watches. A refused one says why; the stream goes on in gRPC, and ends here with the request.
-        refused = Watch(self.endpoint, {"key": b("a")}).next()
-        self.assertEqual((refused.get("canceled"), refused["watch_id"], refused["cancel_reason"]), (
-            True, "-1", "rpc error: code = InvalidArgument desc = etcdserver: user name is empty"))
-        refused = Watch(self.endpoint, wide("k", "\0"), pt).next()
-        self.assertEqual(refused["cancel_reason"], "rpc error: code = PermissionDenied desc = etcdserver: permission denied")
-        seeing = Watch(self.endpoint, wide("a", "b"), ab)
-        self.assertIn("created", seeing.next())
-        self.assertEqual(put("a1", root), OK)
-        self.assertEqual(seeing.next()["events"][0]["kv"]["key"], b("a1"))
-        self.assertEqual(ask("auth/user/revoke", {"name": "ab", "role": "r1"}, root), OK)
-        self.assertEqual(get("a", ab), DENIED)
-        if not ENDPOINT:
-            # etcd goes on telling them what happens.
-            ended = seeing.next()
-            self.assertEqual(
-                (ended.get("canceled"), ended["cancel_reason"]),
-                (True, "rpc error: code = PermissionDenied desc = etcdserver: permission denied"))
-            ended = open_watch.next()
-            self.assertEqual(ended["cancel_reason"], refused_to_nobody)
+    def test_28_29_the_right_is_looked_at_before_the_store(self):
+        self.assertEqual(set(self.reader.Range(key="wzz").answer), {"header"})
+        self.expect(DENIED, self.reader.Range(key="qqq"), self.guest.Range(key="z", revision=99999))
 
-        # Tokens that end: a new password, a user who is gone, a pause.
-        self.assertEqual(ask("auth/user/changepw", {"name": "ro", "password": "new"}, root), OK)
-        self.assertEqual(ask("auth/user/delete", {"name": "wo"}, root), OK)
+    def test_30_31_comparisons_and_both_branches_are_judged(self):
+        self.expect(OK, self.reader.Txn(compare=[span("w", "x")]))
         self.expect(
-            ("new password", lambda: get("w", ro), BAD_TOKEN),
-            ("gone", lambda: get("w", wo), BAD_TOKEN),
-            ("lock, nobody", lambda: ask("lock/lock", {"name": b("l")}), (2, EMPTY_NAME[1])),
-            ("lock, no right", lambda: ask("lock/lock", {"name": b("l")}, no), (2, DENIED[1])),
-            ("disable, no right", lambda: ask("auth/disable", token=no), DENIED),
-            ("disable", lambda: ask("auth/disable", token=root), OK),
-            ("everybody again", lambda: get("z"), OK),
-            ("enable", lambda: ask("auth/enable"), OK),
-            ("old tokens are void", lambda: get("z", root), BAD_TOKEN),
-        )
-        self.assertEqual(ask("auth/disable", token=self.login("root")), OK)
+            DENIED, self.reader.Txn(compare=[span("w", "z")]), self.writer.Txn(compare=[{"key": "w1"}]),
+            self.writer.Txn(success=[{"request_put": {"key": "w1"}}], failure=[{"request_put": {"key": "z"}}]))
 
-    def test_3_changes_under_fire(self):
-        """Nobody who may write all the time is refused while roles change."""
-        self.role("busy", ("READWRITE", "busy", ""))
-        self.user("busy", "busy")
-        self.assertEqual(self.ask("auth/enable"), OK)
-        root, busy = self.login("root"), self.login("busy")
-        found, stop = [], threading.Event()
+    @martlet_only("3.5.1 does not look into them")
+    def test_30_so_are_nested_transactions(self):
+        for operation in ({"request_range": {"key": "z"}}, {"request_put": {"key": "w1", "prev_kv": True}}):
+            self.expect(DENIED, self.writer.Txn(success=[{"request_txn": {"success": [operation]}}]))
 
-        def write():
+    def test_32_the_right_is_looked_at_before_the_lease(self):
+        self.expect(NO_LEASE, self.writer.Put(key="w1", lease=77))
+        self.expect(DENIED, self.guest.Put(key="z", lease=77))
+
+    def test_33_34_a_lease_is_for_who_may_write_its_keys(self):
+        writer = self.writer
+        self.expect(OK, writer.LeaseGrant(ID=5, TTL=600), self.root.Put(key="z", lease=5), writer.LeaseTimeToLive(ID=5))
+        self.expect(DENIED, writer.Put(key="w1", lease=5), writer.LeaseRevoke(ID=5))
+        self.expect(  # as 3.6
+            self.ours(DENIED, OK), writer.LeaseTimeToLive(ID=5, keys=True), writer.LeaseKeepAlive(ID=5),
+            writer.LeaseLeases())
+        self.expect(NO_LEASE, writer.LeaseRevoke(ID=6))
+        self.assertEqual(set(writer.LeaseKeepAlive(ID=6).answer), {"header", "ID"})
+
+    def test_35_36_a_user_without_roles_sees_the_cluster_and_himself(self):
+        guest = self.guest
+        self.expect(
+            OK, guest.Status(), guest.MemberList(), guest.Alarm(), guest.LeaseGrant(TTL=9), guest.UserGet(name="guest"),
+            self.ab.RoleGet(role="ab0"))
+        self.expect(
+            DENIED, guest.UserGet(name="ab"), guest.UserGet(name="x"), guest.RoleGet(role="x"),
+            guest.RoleGet(role="ab0"), guest.UserChangePassword(name="guest", password="x"))
+
+    def test_37_root_cannot_lock_himself_out(self):
+        self.expect(
+            BAD_MANAGEMENT, self.root.UserDelete(name="root"), self.root.RoleDelete(role="root"),
+            self.root.UserRevokeRole(name="root", role="root"))
+
+    @martlet_only("3.5.1 has one reason for all, the id 0, and lets the second watch pass")
+    def test_38_39_a_refused_watch_says_why_and_its_stream_goes_on(self):
+        self.expect_refused_watch(EMPTY_NAME, self.nobody.Watch(create_request={"key": "a"}).answer)
+        stream = self.point.open("Watch", [{"create_request": span("k", "\0")}, {"create_request": {"key": "k"}}])
+        self.addCleanup(stream.close)
+        self.expect_refused_watch(DENIED, stream.next())
+        self.assertEqual(set(stream.next()), {"header", "created"})
+        self.root.Put(key="k")
+        self.assertIn("events", stream.next())
+
+    def test_55_68_locks_fail_with_the_code_for_unknown_errors(self):
+        self.expect(OK, self.root.LeaseGrant(ID=5, TTL=600))
+        for caller, error in [(self.nobody, EMPTY_NAME), (self.writer, DENIED), (self.nobody.showing("x"), BAD_TOKEN)]:
+            self.expect((2, error[1]), caller.Lock(name="w1", lease=5))
+        self.expect(OK, self.ab.Lock(name="a", lease=5))
+
+    @martlet_only("3.5.1 forgets about rights during an alarm")
+    def test_60_rights_count_during_an_alarm(self):
+        self.expect(OK, self.root.Alarm(action=ACTIVATE, alarm=NOSPACE, memberID=member_id(self.member)))
+        self.expect(EMPTY_NAME, self.nobody.DeleteRange(key="z"))
+        self.expect(DENIED, self.ab.DeleteRange(key="z"), self.ab.AuthDisable())
+
+    @martlet_only("etcd refuses the requests that are on their way")
+    def test_who_may_write_all_the_time_is_not_refused_while_roles_change(self):
+        def write(caller):
             while not stop.is_set():
-                found.append(self.put("busy", busy))
+                found.append(caller.Put(key="a"))
 
-        writers = [threading.Thread(target=write) for _ in range(4)]
-        for writer in writers:
-            writer.start()
-        for number in range(50):
-            self.assertEqual(self.ask("auth/role/add", {"name": f"fire{number}"}, root), OK)
-        stop.set()
-        for writer in writers:
-            writer.join()
-        self.assertGreater(len(found), 50)
-        self.assertEqual(set(found), {OK} if not ENDPOINT else set(found))
-        self.assertEqual(self.ask("auth/disable", token=root), OK)
-
-
-refused_to_nobody = "rpc error: code = InvalidArgument desc = etcdserver: user name is empty"
+        found, stop = [], threading.Event()
+        with ThreadPoolExecutor() as pool:
+            writers = pool.map(write, [self.ab] * 4)
+            try:
+                self.expect(OK, *(self.root.RoleAdd(name=f"fire{number}") for number in range(50)))
+            finally:
+                stop.set()
+            list(writers)
+        self.assertGreater(len(found), 20)
+        self.assertEqual(set(found), {OK})
 
 
-class Watch:
-    """One watch through the gateway, which answers with a line for each response."""
+@everywhere
+class OverTime(Guarded):
+    def test_40_41_a_watch_ends_with_the_right_and_not_with_the_token(self):
+        self.start_with_users("--auth-token-ttl=2")
 
-    def __init__(self, endpoint, create, token=None):
-        fields = {} if token is None else {"Authorization": token}
-        body = json.dumps({"create_request": create}).encode()
-        self.stream = urllib.request.urlopen(urllib.request.Request(endpoint + "/v3/watch", body, fields), timeout=10)
+        def check(watch, key, ends, error):
+            self.expect(OK, self.nobody.login("root").Put(key=key))
+            said = watch.next()
+            expected = (reason(DENIED), False) if self.ours(ends, False) else (None, True)
+            self.assertEqual((said.get("cancel_reason"), "events" in said), expected)
+            # 3.5.1 has one reason for all; a request to the gateway has ended by now.
+            if self.ours(self.door is GRPCCall, False):
+                watch.send({"create_request": {"key": key}})
+                self.expect_refused_watch(error, watch.next())
 
-    def next(self):
-        return json.loads(self.stream.readline())["result"]
+        revoked, deleted, idle = self.watch(self.ab, "a"), self.watch(self.point, "k"), self.watch(self.reader, "w")
+        self.expect(OK, self.root.UserRevokeRole(name="ab", role="ab0"), self.root.UserDelete(name="point"))
+        check(revoked, "a", True, DENIED)
+        check(deleted, "k", True, BAD_TOKEN)
+        time.sleep(3.5)
+        check(idle, "w", False, BAD_TOKEN)
+
+    def test_45_46_a_token_lives_while_and_where_it_is_used(self):
+        other = self.start_three_with_users("--auth-token-ttl=3")[1]
+        self.expect(OK, self.point.Range(key="k"))
+        for _ in range(4):
+            self.expect(OK, self.ab.Range(key="a"))
+            time.sleep(1.3)
+        self.expect(OK, self.nobody.login("root").RoleAdd(name="unrelated"), self.ab.Range(key="a"))
+        self.expect(BAD_TOKEN, self.point.Range(key="k"), self.ab.but(member=other).Range(key="a"))
+
+    def test_47_tokens_are_good_on_all_members_whoever_leads(self):
+        members = self.start_three_with_users()
+        leader = self.ab.Status().answer["leader"]
+        members.sort(key=lambda member: member_id(member) != leader)
+        self.expect(OK, self.root.but(member=members[0]).MoveLeader(targetID=member_id(members[1])))
+        for member in members:
+            member.wait_ready()
+            self.expect(OK, self.ab.but(member=member).Range(key="a"))
+
+    def test_56_57_without_a_majority_only_what_needs_none_is_refused_at_once(self):
+        """Writes end as reads do, as in 3.5.1; 3.6 says DeadlineExceeded (Documentation/differences.md)."""
+        for member in self.start_three_with_users()[1:]:
+            member.kill()
+        nobody, forger = self.nobody, self.nobody.showing("bogus")
+        with ThreadPoolExecutor(4) as pool:
+            waiting = [pool.submit(call, key="a") for call in (nobody.Range, nobody.Put, forger.Range)]
+            waiting.append(pool.submit(nobody.UserList))
+            begin = time.monotonic()
+            self.expect(EMPTY_NAME, nobody.Range(key="a", serializable=True))
+            self.expect(BAD_TOKEN, forger.Put(key="a"))
+            seconds = time.monotonic() - begin
+            self.expect(TIMED_OUT, *(call.result() for call in waiting))
+        self.assertLess(seconds, 3)
+
+    def test_58_a_learner_knows_tokens_and_makes_none(self):
+        self.start_with_users()
+        learner = self.new_member("--initial-cluster-state=existing")
+        learner.initial_cluster += "," + self.member.initial_cluster
+        self.expect(OK, self.root.MemberAdd(peerURLs=[learner.peer_url], isLearner=True), self.ab.Put(key="a"))
+        learner.start()
+        nobody, ab = self.nobody.but(member=learner), self.ab.but(member=learner)
+        self.assertTrue(eventually(lambda: "kvs" in ab.Range(key="a", serializable=True).answer))
+        refusal = (self.ours(9, 14), "etcdserver: rpc not supported for learner")  # as 3.6
+        self.expect(refusal, nobody.Authenticate(name="ab", password=PASSWORD))
+        self.expect(EMPTY_NAME, nobody.Range(key="a", serializable=True))
+
+    @martlet_only("etcd looks at the quota first, so that anybody can raise the alarm")
+    def test_59_who_may_not_write_raises_no_alarm(self):
+        self.start_with_users("--quota-backend-bytes=1000000")
+        put = {"key": "a", "value": bytes(1_200_000)}
+        for caller, error in [(self.nobody, EMPTY_NAME), (self.guest, DENIED)]:
+            self.expect(error, caller.Put(**put), caller.Txn(success=[{"request_put": put}]))
+        self.assertEqual(set(self.root.Alarm().answer), {"header"})
+        self.expect((8, "etcdserver: mvcc: database space exceeded"), self.ab.Put(**put))
+
+
+@everywhere
+class WebTokens(Guarded):
+    ROOT = {"username": "root", "revision": 1000}
+
+    def claims(self, name):
+        return {"username": name, "revision": self.root.AuthStatus().answer["authRevision"]}
+
+    @martlet_only("etcd refuses requests for keys: `revision of auth store is old`")
+    def test_48_50_the_rights_of_now_count_whatever_revision_a_token_has(self):
+        self.start_with_users(self.jwt_flag())
+        callers = self.ab, self.root, self.with_jwt(self.ROOT)
+        self.expect(OK, self.root.RoleAdd(name="later"), self.root.UserList())
+        for caller in callers:
+            self.expect(OK, caller.Range(key="a"), caller.Put(key="a"), caller.Status())
+        self.expect(OK, self.root.RoleDelete(role="ab0"))
+        self.expect(DENIED, self.ab.Range(key="a"), self.ab.Put(key="a"))
+
+    def test_49_a_token_from_elsewhere_needs_the_right_key_method_and_time(self):
+        self.start_with_users(self.jwt_flag())
+        self.jwt_flag(name="other")
+        claims, now = self.claims("ab"), int(time.time())
+        self.expect(OK, self.with_jwt(claims).Range(key="a"))
+        signed = f"{for_urls({'alg': 'HS256'})}.{for_urls(claims)}"
+        by_public_key = hmac.digest((self.authority.directory / "jwt.pem").read_bytes(), signed.encode(), "sha256")
+        for caller in [
+            self.with_jwt({**claims, "exp": now - 5}), self.with_jwt({**claims, "nbf": now + 500}),
+            self.with_jwt(claims, {"alg": "none"}, key=None), self.with_jwt(claims, key="other"),
+            self.nobody.showing(f"{signed}.{for_urls(by_public_key)}"),
+            *self.ours([self.with_jwt({"username": "ab"})], []),  # 3.5.1 crashes
+        ]:
+            self.expect(BAD_TOKEN, caller.Range(key="a"))
+
+    def test_51_a_token_may_name_somebody_who_is_no_user(self):
+        self.start_with_users(self.jwt_flag())
+        stranger = self.with_jwt(self.claims("stranger"))
+        self.expect(DENIED, stranger.Range(key="a"))
+        self.expect(NO_USER, stranger.UserList())
+        self.expect(OK, stranger.Status())
+
+    def test_52_without_a_private_key_nobody_logs_in(self):
+        self.start_with_users(self.jwt_flag(signs=False))
+        self.expect(
+            (2, "auth: token signing attempted with verify-only key"),
+            self.nobody.Authenticate(name="ab", password=PASSWORD))
+
+    @martlet_only("etcd needs a token for its own work: the key stays")
+    def test_53_without_a_private_key_leases_end_all_the_same(self):
+        self.start_with_users(self.jwt_flag(signs=False))
+        root = self.with_jwt(self.ROOT)
+        self.expect(OK, root.LeaseGrant(ID=5, TTL=2), root.Put(key="a", lease=5))
+        self.assertTrue(eventually(lambda: set(root.Range(key="a").answer) == {"header"}))
+        self.assertTrue(self.member.is_healthy())
+
+
+@also_with_etcd
+class Certificates(Guarded):
+    def test_61_62_63_the_common_name_is_the_user(self):
+        self.start_with_users("--client-cert-auth", secure=True)
+        for caller, inside, users in [
+            (self.certified("ab"), OK, DENIED), (self.certified("stranger"), DENIED, NO_USER),
+            (self.certified(), DENIED, EMPTY_NAME),
+        ]:
+            self.expect(inside, caller.Range(key="a"))
+            self.expect(DENIED, caller.Range(key="z"))
+            self.expect(users, caller.UserList())
+            self.expect(OK, caller.MemberList())
+
+    def test_64_any_token_beats_the_certificate(self):
+        self.start_with_users("--client-cert-auth", secure=True)
+        root = self.certified("root")
+        self.expect(OK, root.Range(key="z"), root.showing(self.ab.token).Range(key="a"))
+        self.expect(DENIED, root.showing(self.ab.token).Range(key="z"))
+        self.expect(BAD_TOKEN, root.showing("bogus").Range(key="z"), root.showing("").Range(key="z"))
+
+    def test_65_certificates_are_users_only_where_the_flag_says_so(self):
+        self.start_with_users(secure=True)
+        self.expect(EMPTY_NAME, *(self.certified("root").but(door=door).UserList() for door in (GRPCCall, GatewayCall)))
+
+    def test_66_the_gateway_refuses_a_common_name(self):
+        self.start_with_users("--client-cert-auth", secure=True)
+        ab = self.certified("ab").but(door=GatewayCall)
+        words = "CommonName of client sending a request against gateway will be ignored and not used as expected"
+        self.expect(("HTTP 400", words), ab.Range(key="a"), ab.Authenticate(name="ab", password=PASSWORD))
+
+    def test_67_without_a_common_name_the_gateway_takes_tokens(self):
+        self.start_with_users("--client-cert-auth", secure=True)
+        nobody = self.nobody.but(door=GatewayCall)
+        ab = nobody.login("ab")
+        self.expect(EMPTY_NAME, nobody.Range(key="a"))
+        self.expect(OK, ab.Range(key="a"))
+        self.expect(self.ours(OK, BAD_TOKEN), nobody.showing("Bearer " + ab.token).Range(key="a"))  # as 3.6
+        self.expect(BAD_TOKEN, nobody.showing("bogus").Range(key="a"))
+        self.expect(DENIED, ab.Range(key="z"))
+
+    def test_of_two_common_names_the_last_one_counts(self):
+        """Authorities that are written in Go look at that one before they sign."""
+        self.start_with_users("--client-cert-auth", secure=True)
+        self.expect(DENIED, self.certified("root", "ab").Range(key="z"))
+        self.expect(OK, self.certified("guest", "ab").Range(key="a"))
+
+
+class RulesForCertificates(Guarded):
+    ACCOUNTS, CLIENTS = "spiffe://example.org/sa/", ".clients.example.org"
+
+    def check(self, *rows):
+        """Rows of (user, common names, other names). Each user may read the key of his name."""
+        users = ["ada", "bob", "eve", "x/ada", "x.bob"]
+        for user in users:
+            self.root.add_user(user, (READ, user, None))
+        for user, common_names, others in rows:
+            caller, expected = self.certified(*common_names, others=others), [user] if user else []
+            with self.subTest(caller.name):
+                self.assertEqual([key for key in users if caller.Range(key=key) == OK], expected)
+                answers = {key: ask(self.member.client_port, "GET", f"/key/{key}", tls=caller.tls) for key in users}
+                self.assertEqual([key for key in users if answers[key].status == 404], expected)
+
+    def test_the_first_rule_that_matches_names_the_user(self):
+        accounts, clients = self.ACCOUNTS, self.CLIENTS
+        self.start_with_users(
+            "--client-cert-auth", f"--client-cert-user=uri:{accounts}*,dns:*{clients},cn:*", secure=True)
+        near_misses = [
+            (URI, accounts + "x/ada"), (URI, accounts + "/\u0301ada"), (URI, accounts), (URI, "x" + accounts + "ada"),
+            (URI, "spiffe://exampleXorg/sa/ada"), (URI, "bob" + clients), (DNS, "x.bob" + clients), (DNS, clients),
+            (DNS, "bob" + clients + ".evil.example"), (DNS, "bob" + clients + "\0.evil.example"),
+            (DNS, accounts + "ada"), (EMAIL, "bob" + clients)]
+        self.check(
+            ("ada", ["eve"], [(DNS, "bob" + clients), (URI, accounts + "ada")]),
+            ("ada", [], [(URI, "https://example.org/"), (URI, accounts + "ada")]),
+            ("bob", ["eve"], [(DNS, "bob" + clients)]),
+            ("eve", ["eve"], []),
+            (None, ["eve"], [(URI, accounts + "stranger")]),
+            (None, [], [(DNS, "*" + clients)]),
+            *(("eve", ["eve"], [name]) for name in near_misses))
+
+    def test_without_a_rule_for_it_the_common_name_does_not_count(self):
+        self.start_with_users("--client-cert-auth", f"--client-cert-user=uri:{self.ACCOUNTS}*", secure=True)
+        self.check((None, ["root"], []), ("ada", ["root"], [(URI, self.ACCOUNTS + "ada")]))
+
+    def test_a_rule_names_the_user_at_the_gateway_too(self):
+        self.start_with_users("--client-cert-auth", f"--client-cert-user=uri:{self.ACCOUNTS}*", secure=True)
+        ab = self.certified(others=[(URI, self.ACCOUNTS + "ab")]).but(door=GatewayCall)
+        self.expect(OK, ab.Range(key="a"))
+        self.expect(DENIED, ab.Range(key="z"), ab.showing(self.guest.token).Range(key="a"))
+        self.expect(BAD_TOKEN, *(ab.showing(token).Range(key="a") for token in ("", "x", "x" * 9000, "\xe9")))
+
+    def test_without_rules_only_the_common_name_counts(self):
+        self.start_with_users("--client-cert-auth", secure=True)
+        others = [(URI, self.ACCOUNTS + "ada"), (URI, "ada"), (DNS, "bob")]
+        self.check((None, [], others), ("x/ada", ["x/ada"], others), ("x.bob", ["x.bob"], []))
+
+    def test_a_rule_that_cannot_be_read_keeps_the_member_from_starting(self):
+        for rule in ("serial:*", "uri:*/*", "*"):
+            with self.subTest(rule):
+                member = self.new_member("--client-cert-auth", f"--client-cert-user={rule}", secure=True)
+                self.assertIn("--client-cert-user", start_and_fail(self, member))
 
 
 if __name__ == "__main__":

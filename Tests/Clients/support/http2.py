@@ -1,4 +1,4 @@
-"""A small HTTP/2 client that speaks gRPC without TLS (RFC 9113, RFC 7541), so that tests can send what none else sends.
+"""A small HTTP/2 client that speaks gRPC (RFC 9113, RFC 7541), so that tests can send what none else sends.
 
 It also sends what is wrong: frames and whole inputs can be written as bytes.
 """
@@ -244,9 +244,12 @@ def _percent_decoded(text):
 class Connection:
     """One client connection. Not for several threads."""
 
-    def __init__(self, port, timeout=10, handshake=True, host="127.0.0.1"):
+    def __init__(self, port, timeout=10, handshake=True, host="127.0.0.1", tls=None):
         self.socket = socket.create_connection((host, port), timeout=timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls:
+            tls.set_alpn_protocols(["h2"])
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.buffer = bytearray()
         self.decoder = _HeaderDecoder()
         self.replies = {}

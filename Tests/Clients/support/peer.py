@@ -15,8 +15,8 @@ def _crc_table():
 _CRC = _crc_table()
 
 
-def crc32c(data):
-    value = 0xFFFFFFFF
+def crc32c(data, seed=0):
+    value = seed ^ 0xFFFFFFFF
     for byte in data:
         value = value >> 8 ^ _CRC[(value ^ byte) & 0xFF]
     return value ^ 0xFFFFFFFF
