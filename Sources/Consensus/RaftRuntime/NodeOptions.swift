@@ -65,6 +65,10 @@ package struct NodeOptions: Sendable {
     package var inlineEntries = 4
     package var inlineEntryBytes = 16 << 10
     package var quickSyncNanoseconds: UInt64 = 1_000_000
+    /// After a batch of this size, only the log's own thread writes, for this long. The engine will soon flush much,
+    /// and an fdatasync behind that can take seconds, in which consensus must go on with its heartbeats.
+    package var heavyWriteBytes = 1 << 20
+    package var heavyWriteNanoseconds: UInt64 = 5_000_000_000
 
     #if MARTLET_MUTATIONS
         /// Intentional mistakes, to test whether the simulator finds them.

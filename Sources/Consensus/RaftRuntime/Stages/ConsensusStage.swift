@@ -44,6 +44,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     private var applied: LogIndex
     private var cutUpTo: LogIndex
     private var durable: LogIndex
+    /// See ``NodeOptions/heavyWriteBytes``.
+    private var heavyUntil: UInt64 = 0
 
     /// The write of a snapshot that is being installed. First the state is replaced, then this write goes to the log.
     /// Later writes wait in `heldWrites`.
@@ -126,7 +128,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         transfers.expire(now: now)
         carryOutEffects()
         unpark(now: now)
-        handOver()
+        handOver(now: now)
         publishStatus()
     }
 
@@ -584,14 +586,15 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
 
     // MARK: The end of a batch
 
-    private func handOver() {
+    private func handOver(now: UInt64) {
         // Send to the other members first, so that their disks work at the same time as ours.
         if !messages.isEmpty {
             outlets.transport.send(messages)
             messages.removeAll(keepingCapacity: true)
         }
         if !logBatch.isEmpty {
-            if logBatch.count == 1, isSmall(logBatch[0]) {
+            if isHeavy(logBatch) { heavyUntil = now + options.heavyWriteNanoseconds }
+            if logBatch.count == 1, now >= heavyUntil, isSmall(logBatch[0]) {
                 outlets.log.postAndRun(logBatch[0])
             } else {
                 outlets.log.post(contentsOf: logBatch)
@@ -631,6 +634,12 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             }
         }
         readsReady.removeAll(keepingCapacity: true)
+    }
+
+    private func isHeavy(_ batch: [LogInput]) -> Bool {
+        var bytes = 0
+        for case .write(_, let write) in batch { for entry in write.entries { bytes += entry.payload.count } }
+        return bytes >= options.heavyWriteBytes
     }
 
     private func isSmall(_ input: LogInput) -> Bool {
