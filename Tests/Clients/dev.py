@@ -4,11 +4,13 @@ import os
 import pty
 import signal
 import socket
+import ssl
 import subprocess
 import time
 import unittest
 
-from support.processes import MARTLET, environment, free_port, run_to_end, scratch
+from support.certificates import knock
+from support.processes import MARTLET, environment, free_port, run_to_end, scratch, tree_hash
 
 
 def base_port():
@@ -111,6 +113,34 @@ class Dev(unittest.TestCase):
         deadline = time.monotonic() + 30
         while sorted((found := self.words()).values()) != sorted(words):
             self.assertLess(time.monotonic(), deadline, found)
+
+    def test_mutual_tls_in_two_commands_and_a_restart_with_users(self):
+        self.assertEqual(self.run_here("certs")[0], 0)
+        made = tree_hash(self.directory)
+        self.assertEqual({mode for name, (mode, _) in made.items() if name.endswith(".key")}, {"0o100600"})
+        for refused in [], ["--client=ca"], ["--client=martlet-member"], ["--client=../x"], ["a=::1", "b=1.2.3.999"]:
+            self.assertNotEqual(self.run_here("certs", *refused)[0], 0, refused)
+        self.assertEqual(tree_hash(self.directory), made)
+        self.assertEqual(self.run_here("certs", "--client=guest")[0], 0)
+
+        def ask(user, line):
+            return self.run_here(
+                f"--endpoints=127.0.0.1:{self.port}", "--cacert=certs/ca.pem", f"--cert=certs/{user}.pem",
+                f"--key=certs/{user}.key", *line.split())
+
+        self.start("--certs=certs", f"--base-port={self.port}").wait("ETCDCTL_CACERT=certs/ca.pem")
+        for line in "put k 1", "user add root --no-password", "auth enable", "put k 2", "del k":
+            self.assertEqual(ask("root", line)[0], 0, line)
+        self.terminal.close()
+        self.start("--certs=certs").wait("3 members are ready")
+        self.wait_for_words(["leader", "follower", "follower"])
+        self.assertEqual(ask("root", "history k"), (0, '4, root, delete\n3, root, put, "2"\n2, -, put, "1"\n', ""))
+        self.assertEqual(ask("guest", "history k"), (1, "", "Error: no role of this user allows it\n"))
+        for name, is_member in ("m2", True), ("root", False):
+            tls = ssl.create_default_context(cafile=self.directory / "certs/ca.pem")
+            tls.verify_flags |= ssl.VERIFY_X509_STRICT
+            tls.load_cert_chain(*(self.directory / f"certs/{name}.{kind}" for kind in ("pem", "key")))
+            self.assertEqual(knock(self.port + 1, tls) == 200, is_member)
 
     def test_a_first_hour(self):
         terminal = self.start("--base-port", str(self.port))

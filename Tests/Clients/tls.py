@@ -16,7 +16,7 @@ from http_api import ask
 from support.callers import OK, Caller, Guarded, also_with_etcd, martlet_only
 from support.certificates import DNS, IP, Authority, SecureMember, knock
 from support.doors import GatewayCall, GRPCCall
-from support.processes import MARTLET, Cluster, Member, run_to_end, scratch
+from support.processes import MARTLET, Cluster, Member, free_port, run_to_end, scratch
 
 
 class ClientPort(unittest.TestCase):
@@ -307,6 +307,40 @@ class Members(unittest.TestCase):
         cluster.members.append(new)
         new.start()
         self.assertEqual(new.http("/key/k2")[1], "v")
+
+    def test_members_with_automatic_certificates_know_each_other_by_a_secret(self):
+        cluster = Cluster(MARTLET, "tls-secret", extra=["--peer-auto-tls"])
+        self.addCleanup(cluster.kill)
+        for member, secret in zip(cluster.members, ["ours" * 8, "ours" * 8, "other" * 8]):
+            path = member.directory / f"{member.name}.secret"
+            path.write_text(secret)
+            url, known = (text.replace("http:", "https:") for text in (member.peer_url, member.initial_cluster))
+            member.start(
+                wait=False, listen_peer_urls=url, initial_advertise_peer_urls=url, initial_cluster=known,
+                peer_auto_tls_secret_file=path)
+        first, second, stranger = cluster.members
+        first.wait_ready()
+        self.assertEqual(first.http("/key/k", "PUT", b"v")[0], 200)
+        self.assertEqual(second.http("/key/k")[1], "v")
+        stranger.wait_alone()
+        self.assertEqual(stranger.http("/key/k?level=stale")[0], 404)
+        self.assertNotEqual(knock(first.peer_port, ssl._create_unverified_context()), 200)
+
+    def test_checks_of_services_speak_tls(self):
+        port = free_port()
+        member = Member(MARTLET, "m", scratch("tls-checks"), extra=["--enable-service-checks", "--auto-tls"])
+        self.addCleanup(member.kill)
+        member.start(listen_client_urls=f"http://{member.endpoint},https://127.0.0.1:{port}")
+        for name, check in {
+            "plain": {"type": "grpc"}, "unknown": {"type": "grpc", "tls": "verify"},
+            "grpc": {"type": "grpc", "tls": "skip-verify"},
+            "http": {"type": "http", "path": "/health", "tls": "skip-verify"},
+        }.items():
+            body = json.dumps({"address": "127.0.0.1", "port": port, "check": {**check, "interval": "1s"}})
+            self.assertEqual(member.http(f"/service/web/{name}", "PUT", body)[0] // 100, 2)
+        time.sleep(3)
+        healthy = json.loads(member.http("/service/web")[1])["instances"]
+        self.assertEqual([instance["id"] for instance in healthy], ["grpc", "http"])
 
 
 if __name__ == "__main__":

@@ -1,0 +1,89 @@
+"""Limits for users and addresses, and a cluster under more load than it can take."""
+
+import socket
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from support.callers import OK, Caller, Guarded, also_at_the_gateway
+from support.doors import http_connection
+from support.processes import MARTLET, Cluster
+
+
+class Patient(Guarded):
+    def eventually(self, condition, seconds=10):
+        deadline = time.monotonic() + seconds
+        while not condition():
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.05)
+
+
+@also_at_the_gateway
+class Limits(Patient):
+    def test_requests(self):
+        self.start_with_users("--user-limits=requests=2;root:none")
+        outcomes = [self.ab.Put(key="a") for _ in range(20)]
+        refusal = 8, "martlet: user ab has reached the limit of 2 requests a second (--user-limits)"
+        self.assertEqual(set(outcomes), {OK, refusal})
+        self.assertEqual(self.root.Range(key="a").answer["kvs"][0]["version"], outcomes.count(OK))
+        self.expect(OK, self.point.Put(key="k"), *(self.root.Put(key="a") for _ in range(20)))
+        self.eventually(lambda: self.ab.Put(key="a") == OK)
+
+    def test_bytes_that_are_read(self):
+        self.start_with_users("--user-limits=ab:bytes=1KB")
+        self.expect(OK, self.root.Put(key="a", value="v" * 50_000), self.ab.Range(key="a"))
+        self.assertIn("1000 bytes a second", self.ab.Range(key="a")[1])
+
+    def test_watches_of_all_protocols_count_together(self):
+        client = self.start("--address-limits=watches=1")
+        first = self.watch(client, "a")
+
+        def refusal():
+            return client.Watch(create_request={"key": "a"}).answer.get("cancel_reason")
+
+        self.assertIn("ResourceExhausted desc = martlet: address 127.0.0.1 has reached the limit of 1 watch", refusal())
+        for path in "/key/a?wait", "/service/web?wait":
+            self.assertEqual(self.member.http(path)[0], 429)
+        first.close()
+        self.eventually(lambda: refusal() is None)
+
+    def test_connections(self):
+        client = self.start("--address-limits=connections=2")
+        held = [self.watch(client, "a") for _ in range(2)]
+        self.assertIn("the limit of 2 connections", client.Range(key="a")[1])
+        held += [socket.create_connection(("127.0.0.1", self.member.client_port), 3) for _ in range(3)]
+        self.assertEqual(held[-1].recv(1), b"")
+        for connection in held:
+            connection.close()
+        self.eventually(lambda: self.member.is_healthy() and client.Range(key="a") == OK)
+
+
+class Overload(Patient):
+    def test_the_leader_stays_and_leases_end_while_clients_write_too_much(self):
+        cluster = Cluster(MARTLET, "overload", extra=["--quota-backend-bytes=-1"])
+        self.addCleanup(cluster.kill)
+        members = cluster.start().wait_ready().members
+        client = Caller(members[0], self.door)
+        term = client.Status().answer["raftTerm"]
+        self.expect(OK, client.LeaseGrant(ID=1, TTL=4), client.Put(key="leased", lease=1))
+        is_over, value = threading.Event(), b"v" * (1 << 20)
+
+        def flood(number):
+            statuses = []
+            while not is_over.is_set():
+                connection = http_connection(members[number % 3].client_port, 30, None)
+                connection.request("PUT", "/key/flood", value)
+                statuses.append(connection.getresponse().status)
+                connection.close()
+            return statuses
+
+        with ThreadPoolExecutor(450) as pool:
+            floods = pool.map(flood, range(450))
+            try:
+                self.eventually(lambda: client.LeaseTimeToLive(ID=1).answer.get("TTL") == -1)
+            finally:
+                is_over.set()
+            statuses = sum(floods, [])
+        self.assertEqual(set(statuses), {200, 429})
+        self.assertEqual(client.Status().answer["raftTerm"], term)
+        self.assertEqual(client.Range(key="flood", keys_only=True).answer["kvs"][0]["version"], statuses.count(200))
