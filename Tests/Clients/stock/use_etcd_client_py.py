@@ -1,8 +1,9 @@
 """etcd-client-py 0.5.1: Rust's etcd-client, so the stack of tonic and hyper; also the lock service."""
 
 import asyncio
+import os
 
-from checks import ENDPOINTS, PASSWORD, USER, AsyncChecks, finish, raised_in
+from checks import ENDPOINTS, PASSWORD, USER, AsyncChecks, exit_code, raised_in
 from etcd_client import Client, Compare, CompareOp, CondVar, ConnectOptions, EtcdLockOption, Txn, TxnOp
 
 check = AsyncChecks()
@@ -111,4 +112,5 @@ async def main():
 
 
 asyncio.run(main())
-finish()
+# This client sometimes aborts the process while Python shuts down.
+os._exit(exit_code())
