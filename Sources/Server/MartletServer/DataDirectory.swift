@@ -71,7 +71,8 @@ package struct DataDirectory: Sendable {
         }
         logDirectory = configuration.walDirectory ?? "\(member)/wal"
         made = [member, logDirectory].flatMap { [fileSystem] path in
-            sequence(first: path) { ($0 as NSString).deletingLastPathComponent }
+            // Not NSString's method for this: it traps on a name of one letter.
+            sequence(first: path) { path in path.lastIndex(of: "/").map { String(path[..<$0]) } }
                 .prefix { !$0.isEmpty && !fileSystem.exists($0) }
         }
         do throws(FileError) {

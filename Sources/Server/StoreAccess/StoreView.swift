@@ -147,8 +147,9 @@ package struct StoreView: Sendable {
 
     /// A transaction that only reads.
     package func evaluate(_ transaction: Transaction) throws(StoreError) -> TransactionAnswer {
-        // As in etcd, anybody may ask for nothing.
-        if transaction != Transaction() { try read(AuditAction(transaction)) { $0.allow(transaction) } }
+        // As in etcd, an anonymous client may ask for nothing.
+        let isFree = if case .nobody(.userNameEmpty) = permit { transaction == Transaction() } else { false }
+        if !isFree { try read(AuditAction(transaction)) { $0.allow(transaction) } }
         do throws(ReadError) {
             return charged(try state.evaluate(transaction))
         } catch {

@@ -74,6 +74,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
             switch error {
             case .call(.etcd(let error)) where error != .authFailed:
                 throw CommandFailure(message: error.message, exitCode: CommandFailure.interruptedCode)
+            case .call(.status(_, let text)):
+                throw CommandFailure(message: text, exitCode: CommandFailure.interruptedCode)
             case .call(let error): throw CommandFailure(error, timeout: limit ?? .zero)
             case .taking(let error): throw .failed(error.message)
             }
