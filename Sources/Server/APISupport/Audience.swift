@@ -5,7 +5,7 @@ package import StoreAccess
 
 /// Whom a route answers that is not about keys, where there are users.
 package enum Audience: Sendable {
-    /// Everybody who says who he is.
+    /// Every user.
     case users
     /// Those who may do everything.
     case root

@@ -139,7 +139,7 @@ package final class Server: Sendable {
         let certificates = CertificateWatch(tls, logger: logger)
         let sockets = try ListeningSockets(configuration, tls)
         self.sockets = sockets
-        let dns = try ServiceDNS(Discovery.Options(configuration), readiness, logger: logger)
+        let dns = try ServiceDNS(DiscoveryOptions(configuration), readiness, logger: logger)
         let directory = try existing ?? DataDirectory(configuration: configuration)
         self.directory = directory
         directory.engines.whenMoving { EngineMoveLog.log($0, to: logger) }
@@ -191,7 +191,7 @@ package final class Server: Sendable {
                     rule, on: compactionLoop, world: AutoCompactor.World(store, on: compactionLoop), logger: logger)
             }
             discovery = Discovery(
-                Discovery.Options(configuration), dns: dns, store: store, eventLoops: eventLoops, logger: logger)
+                DiscoveryOptions(configuration), dns: dns, store: store, eventLoops: eventLoops, logger: logger)
             let transport = replica.transport
             clientPorts = ClientPorts(
                 ClientPorts.Parts(

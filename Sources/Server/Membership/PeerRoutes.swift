@@ -7,29 +7,9 @@ package import NIOCore
 import RaftCore
 package import Replica
 
-/// A member as etcd's members tell each other of it: an element of what `/members` answers.
-package struct PeerMember: Codable, Hashable, Sendable {
-    package var id: UInt64
-    package var peerURLs: [String]
-    package var isLearner: Bool?
-    package var name: String?
-    package var clientURLs: [String]?
-
-    package init(
-        id: UInt64, peerURLs: [String], isLearner: Bool? = nil, name: String? = nil, clientURLs: [String]? = nil
-    ) {
-        self.id = id
-        self.peerURLs = peerURLs
-        self.isLearner = isLearner
-        self.name = name
-        self.clientURLs = clientURLs
-    }
-}
-
 /// What the port for members answers to plain HTTP, as etcd's does: who the members are, to one that is to join, and
 /// the version.
 package struct PeerRoutes: Sendable {
-    static let clusterIDHeader = "X-Etcd-Cluster-ID"
 
     package let roster: MemberRoster
     /// For members that compare what they have.
@@ -61,7 +41,7 @@ package struct PeerRoutes: Sendable {
         router.on(["GET"], PeerRunningHash.path) { request, _, respond in respond(runningHash(request)) }
         router.on(["GET"], "/version") { _, _, respond in
             var response = HTTPResponse.versions
-            response.fields.append((Self.clusterIDHeader, hex(roster.clusterID)))
+            response.fields.append((PeerField.clusterID, hex(roster.clusterID)))
             respond(response)
         }
     }
@@ -104,6 +84,6 @@ package struct PeerRoutes: Sendable {
     }
 
     private func answer(_ value: some Encodable) -> HTTPResponse {
-        .json(value, fields: [(name: Self.clusterIDHeader, value: hex(roster.clusterID))])
+        .json(value, fields: [(name: PeerField.clusterID, value: hex(roster.clusterID))])
     }
 }

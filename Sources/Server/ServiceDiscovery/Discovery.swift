@@ -1,7 +1,6 @@
 import DNS
 import Encodings
 package import Logging
-package import MartletConfiguration
 package import NIOCore
 import NIOPosix
 package import ServerProcess
@@ -12,24 +11,6 @@ import Synchronization
 /// Service discovery of one member: its routes, and, where they are asked for, its checks and its DNS, each with a
 /// thread of its own.
 package final class Discovery: Sendable {
-    package struct Options: Sendable {
-        var checksAreOn = false
-        var dnsListen: [HostAndPort] = []
-        var dnsDomain = ServerConfiguration.dnsDomainDefault
-        var dnsTTL = ServerConfiguration.dnsTTLDefault
-        var dnsUser: String?
-
-        package init() {}
-
-        package init(_ configuration: ServerConfiguration) {
-            checksAreOn = configuration.enableServiceChecks
-            dnsListen = configuration.dnsListen
-            dnsDomain = configuration.dnsDomain
-            dnsTTL = configuration.dnsTTL
-            dnsUser = configuration.dnsUser
-        }
-    }
-
     package let routes: ServiceRoutes
     private let checks: CheckRunner?
     private let checkGroup: MultiThreadedEventLoopGroup?
@@ -37,7 +18,7 @@ package final class Discovery: Sendable {
     private let logger: Logger
 
     package init(
-        _ options: Options, dns: ServiceDNS?, store: LocalStore, eventLoops: [any EventLoop], logger: Logger,
+        _ options: DiscoveryOptions, dns: ServiceDNS?, store: LocalStore, eventLoops: [any EventLoop], logger: Logger,
         limits: DiscoveryLimits = DiscoveryLimits()
     ) {
         self.logger = logger

@@ -91,7 +91,7 @@ extension StoreClient {
             try permit.require { (rights) throws(RequestError) in
                 guard !rights.isRoot else { return true }
                 let seen = try self.attachedKeys(id)
-                // What others attach until then is not his to delete.
+                // What others attach until then must not be deleted.
                 if seen.count <= LeaseCommandCodec.leasesMax { attached = seen }
                 return seen.allSatisfy { rights.mayWrite($0) }
             }

@@ -53,7 +53,7 @@ extension StoreClient {
                 return done(.failure(.refused(.authenticationFailed)))
             }
             withTokenKey(or: done) { [self] newest in
-                // He may have another password by now, or be gone.
+                // The user may have a new password by now, or be deleted.
                 guard newest.users[name]?.passwordHash == user.passwordHash else {
                     return done(.failure(.refused(.authenticationFailed)))
                 }

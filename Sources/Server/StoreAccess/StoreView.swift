@@ -195,7 +195,7 @@ package struct StoreView: Sendable {
 
     // MARK: Users and roles
 
-    /// Whoever has a role may see it, and everyone may see himself; all else is for those who may do everything.
+    /// Users may see themselves and their own roles. Root may see all.
     package func user(_ name: Authorization.UserName) throws(StoreError) -> User {
         try require { $0.isRoot || $0.user == name }
         guard let user = authorization?.users[name] else { throw .refused(.userNotFound) }

@@ -2,7 +2,7 @@ package import MVCC
 import NIOCore
 package import Replica
 
-/// Who reads events, and how far he is behind with it.
+/// A reader of events, which may be behind.
 package protocol EventReader: AnyObject {
     /// Bytes that were handed over and that the reader has not taken.
     var pendingBytes: Int { get }

@@ -72,30 +72,6 @@ extension RaftMember {
     }
 }
 
-/// An option that a member cannot change while it runs (``RaftMember/changeOptions(_:)``).
-public enum FixedOption: String, Hashable, Sendable {
-    /// The log is marked with this name, and members show it to each other.
-    case clusterName
-    /// Leaders answer reads in this way only if all voters know about it.
-    case readMode
-    case segmentBytes
-    /// Fixed if reads use leases, because the length of a lease is counted in heartbeats.
-    case heartbeatInterval
-    /// Fixed if reads use leases: every member has promised not to vote for another leader during this time.
-    case electionTimeout
-
-    /// Advice on how to change the option.
-    public var remedy: String {
-        switch self {
-        case .clusterName: "a cluster keeps its name; only a recovery (RaftMember.recover) gives another one"
-        case .readMode: "stop all members, and start them with the other mode"
-        case .segmentBytes: "stop this member, and start it again with the other size"
-        case .heartbeatInterval, .electionTimeout:
-            "while reads are by lease, others rely on it: stop all members, and start them with the other time"
-        }
-    }
-}
-
 extension FixedOption: CustomStringConvertible {
     public var description: String { "\(rawValue) does not change while a member runs: \(remedy)" }
 }

@@ -161,7 +161,7 @@ struct HashComparison: Sendable {
     }
 
     private func decode(_ answer: HTTPClient.Answer, from member: Member) -> PeerHash? {
-        guard answer.status == 200, answer[PeerRoutes.clusterIDHeader] == hex(clusterID) else { return nil }
+        guard answer.status == 200, answer[PeerField.clusterID] == hex(clusterID) else { return nil }
         do {
             let hash = try JSONDecoder().decode(PeerHash.self, from: Data(answer.body))
             guard hash.memberID == member.id.rawValue else { return nil }

@@ -65,7 +65,7 @@ struct RunningHashComparison: Sendable {
     }
 
     private func decode(_ answer: HTTPClient.Answer, from member: Member) -> PeerRunningHash? {
-        guard answer.status == 200, answer[PeerRoutes.clusterIDHeader] == hex(clusterID) else { return nil }
+        guard answer.status == 200, answer[PeerField.clusterID] == hex(clusterID) else { return nil }
         do {
             let said = try JSONDecoder().decode(PeerRunningHash.self, from: Data(answer.body))
             guard said.memberID == member.id.rawValue, (said.state == .done) == (said.hash != nil) else { return nil }

@@ -17,7 +17,7 @@ package final class ServiceDNS: Sendable {
     /// nil where nobody wants DNS.
     /// - Throws: where it cannot listen.
     package init?(
-        _ options: Discovery.Options, _ readiness: Readiness, logger: Logger,
+        _ options: DiscoveryOptions, _ readiness: Readiness, logger: Logger,
         limits: DiscoveryLimits = DiscoveryLimits()
     ) throws(ConfigurationError) {
         guard !options.dnsListen.isEmpty else { return nil }

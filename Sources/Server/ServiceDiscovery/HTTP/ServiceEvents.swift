@@ -92,7 +92,7 @@ final class ServiceEvents {
                 try shared.list(
                     query, since: changed, in: ServiceDirectory(store: store, limits: routes.limits)))
         } catch {
-            // This member stops, or he may not see it any more.
+            // This member stops, or the client has lost the right to read it.
             return stream.finish()
         }
         let held = NIOLoopBound(self, eventLoop: stream.eventLoop)

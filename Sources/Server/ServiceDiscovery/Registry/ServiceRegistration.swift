@@ -4,7 +4,7 @@ import MVCC
 /// The body of a registration.
 struct ServiceRegistration: Decodable, Sendable {
     var instance: ServiceInstance
-    /// The caller's own, which he keeps alive himself.
+    /// A lease that the caller keeps alive.
     var lease: LeaseID?
 
     private static let fields = ["address", "port", "tags", "weight", "meta", "ttl", "lease", "check"]

@@ -1,7 +1,7 @@
 /// What one user may do, by the users and roles of one revision.
 package final class Rights: Sendable {
     package let user: Authorization.UserName
-    /// He may do everything, and change who else may.
+    /// Root may do everything, also change users and roles.
     package let isRoot: Bool
     /// A certificate names somebody who is no user.
     package let isUnknown: Bool
@@ -22,7 +22,7 @@ package final class Rights: Sendable {
         self.revision = revision
     }
 
-    /// Of somebody who is known by his certificate, and is no user: what everyone may do who says who he is.
+    /// For a name in a certificate or token that is no user's. It has the rights of a user without roles.
     package convenience init(ofUnknown name: Authorization.UserName, revision: UInt64) {
         self.init(user: name, isRoot: false, isUnknown: true, reads: .empty, writes: .empty, revision: revision)
     }

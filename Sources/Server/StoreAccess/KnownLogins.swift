@@ -42,7 +42,7 @@ final class KnownLogins: Sendable {
 }
 
 extension StoreClient {
-    /// Answers with a token for who shows his password with each request. It is compared again only when the token's
+    /// Answers with a token for a password that comes with each request. It is compared again only when the token's
     /// time is over.
     package func knownToken(_ name: String, password: String, as caller: Caller, _ done: @escaping Done<String>) {
         let mark = shared.logins.mark(name, password, in: shared.authorization.authorization)

@@ -57,7 +57,7 @@ extension AuthorizationRow {
     package enum Setting: String, CaseIterable {
         case isEnabled = "authEnabled"
         case revision = "authRevision"
-        /// It is in no snapshot for clients: whoever has it can make tokens of his own.
+        /// It is in no snapshot for clients: whoever has it can make tokens.
         case tokenKey = "martletTokenKey"
 
         package var name: [UInt8] { Array(rawValue.utf8) }

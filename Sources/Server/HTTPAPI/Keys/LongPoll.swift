@@ -61,7 +61,7 @@ final class LongPoll: LongCall {
             case .progress: break
             case .compacted(let revision): finish(WatchTarget.compacted(revision).response)
             case .refused:
-                // Or he may not wait any more.
+                // The client may have lost the right to wait.
                 if isAllowed(in: client.view(as: call.caller)) { finish(APIError.tooManyRequests.response) }
             }
         }

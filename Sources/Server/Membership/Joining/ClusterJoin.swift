@@ -139,7 +139,7 @@ package struct ClusterJoin: ClusterFinding {
 
     private func read(_ answer: HTTPClient.Answer, of url: ServerURL, isPrepared: Bool) -> Result<Found, Refusal> {
         func refuse(_ sentence: String) -> Result<Found, Refusal> { .failure(Refusal(objection: .other(sentence))) }
-        guard answer.status == 200, let header = answer[PeerRoutes.clusterIDHeader],
+        guard answer.status == 200, let header = answer[PeerField.clusterID],
             let clusterID = UInt64(header, radix: 16)
         else {
             return refuse(

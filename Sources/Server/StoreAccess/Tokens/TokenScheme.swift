@@ -12,7 +12,7 @@ package protocol TokenScheme: Sendable {
     /// Whether a token that is invalid here may be valid at a member that has applied more of the log.
     func mayBecomeValid(_ token: String) -> Bool
 
-    /// A token for somebody who has shown his password.
+    /// A token for a user who has given the right password.
     func token(for user: User, in authorization: Authorization) throws(RequestError) -> String
 }
 

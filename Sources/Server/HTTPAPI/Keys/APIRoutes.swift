@@ -1,5 +1,5 @@
 package import APISupport
-package import HTTPServer
+import HTTPServer
 package import NIOCore
 import RaftRuntime
 import Replica
@@ -23,16 +23,6 @@ package struct APIRoutes: Sendable {
         self.limits = limits
         keys = KeyOperations(store: store)
         open = PerEventLoop(eventLoops) { _ in OpenWatches(countMax: limits.watchesOfLoopMax) }
-    }
-
-    package func register(in router: inout HTTPRouter) {
-        KeyRoutes(api: self).register(in: &router)
-        LeaseRoutes(api: self).register(in: &router)
-        RiotRoutes(api: self).register(in: &router)
-        BucketRoutes(api: self).register(in: &router)
-        router.on(
-            ["GET", "HEAD"], "/openapi.json", otherMethod: APIError.methodNotAllowed(["GET", "HEAD"]).response
-        ) { _, _, respond in respond(OpenAPI.response) }
     }
 
     func openWatches(on eventLoop: any EventLoop) -> OpenWatches { open[eventLoop] }

@@ -15,7 +15,7 @@ package final class Authorization: Hashable, Sendable {
     package typealias UserName = [UInt8]
     package typealias RoleName = [UInt8]
 
-    /// Both the user who may do everything, and the role that lets him.
+    /// The name of the user and of the role that may do everything.
     package static let root = Array("root".utf8)
 
     package init(
@@ -40,7 +40,7 @@ package final class Authorization: Hashable, Sendable {
         hasher.combine(isEnabled)
     }
 
-    /// What a user may do, by all of his roles together; nil if there is no such user.
+    /// What a user may do, by all roles together; nil if there is no such user.
     package func rights(of name: UserName) -> Rights? {
         guard let user = users[name] else { return nil }
         let permissions = user.roles.flatMap { roles[$0]?.permissions ?? [] }
@@ -61,7 +61,7 @@ package struct User: Hashable, Sendable {
     package var passwordHash: [UInt8]
     /// In the order of their bytes.
     package var roles: [Authorization.RoleName]
-    /// He is known by his certificate only.
+    /// Only a certificate identifies this user.
     package var hasNoPassword: Bool
 
     package init(

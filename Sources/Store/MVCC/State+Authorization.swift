@@ -134,7 +134,7 @@ private struct AuthorizationChange {
         }
     }
 
-    /// Nobody may lock himself out: there is somebody who may do everything.
+    /// Prevents a lockout: one user must be able to do everything.
     private mutating func enable() throws(RequestError) {
         guard !isEnabled else { return }
         guard let user = users[Authorization.root] else { throw .rootUserNotFound }
