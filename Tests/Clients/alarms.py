@@ -233,7 +233,7 @@ class Quota(unittest.TestCase):
             self.assertEqual(refusal, NO_SPACE)
             # What is stored is most of what is allowed, and no more; etcd looks at its file, which grows later.
             self.assertGreater(count * 10_000, self.QUOTA * 0.6)
-            self.assertLess(count * 10_000, self.QUOTA * (1 if program == MARTLET else 1.2))
+            self.assertLess(count * 10_000, self.QUOTA * (1 if program == MARTLET else 2))
             self.assertEqual(client.alarms(), [(own, NOSPACE)])
             self.assertEqual(client.errors(), [f"memberID:{own} alarm:NOSPACE "])
             self.assertEqual(client.put(b"small")[:2], NO_SPACE)

@@ -3,9 +3,10 @@
 import hmac
 import json
 import signal
+import subprocess
 import time
 
-from support.callers import BAD_LOGIN, DENIED, EMPTY_NAME, OK, PASSWORD, Guarded, also_at_the_gateway
+from support.callers import BAD_LOGIN, DENIED, EMPTY_NAME, OK, PASSWORD, Caller, Guarded, also_at_the_gateway
 
 
 @also_at_the_gateway
@@ -36,6 +37,7 @@ class Audit(Guarded):
         self.expect_line(
             self.root.MemberAdd(peerURLs=["http://127.0.0.1:1"], isLearner=True), OK, peer_urls=["http://127.0.0.1:1"])
         self.expect_line(self.root.UserChangePassword(name="guest", password="planted"), OK, name="guest")
+        self.expect_line(self.root.MemberRemove(ID=1), (5, "etcdserver: member not found"), action="member change")
         self.expect_line(self.root.Snapshot(), OK, action="snapshot")
         for secret in "planted", PASSWORD, self.root.token, "$2b$":
             self.assertNotIn(secret, self.path.read_text())
@@ -50,7 +52,25 @@ class Audit(Guarded):
         self.expect_line(self.ab.Range(key="a"), OK, action="range", user="ab")
         self.expect_line(self.ab.Watch(create_request={"key": "b"}), OK, action="watch", key="b")
 
+    def test_a_refused_request_makes_a_short_line(self):
+        self.begin()
+        before = self.path.stat().st_size
+        self.expect_line(self.nobody.Txn(success=[{"request_range": {"key": "\1" * 4000}}] * 128), EMPTY_NAME)
+        self.assertLess(self.path.stat().st_size - before, 8000)
+
+    def test_a_reader_that_stalls_holds_nobody_up_and_misses_nothing(self):
+        member = self.new_member("--audit-log=stdout", "--audit-on-failure=continue")
+        member.process = subprocess.Popen(member.command(), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        self.addCleanup(member.process.stdout.close)
+        member.wait_ready()
+        self.expect(OK, *(Caller(member, self.door).Put(key="k" * 4000) for _ in range(40)))
+        self.assertIn("martlet_audit_failing 1", member.http("/metrics")[1])
+        for revision in [None, *range(2, 42)]:
+            member.http("/metrics")
+            self.assertEqual(json.loads(member.process.stdout.readline()).get("revision"), revision)
+
     def test_nothing_is_written_if_the_log_fails_from_the_start(self):
         self.assertEqual(self.start("--audit-log=/dev/full").Put(key="a")[0], 14)
         self.assertIn("etcd_debugging_mvcc_current_revision 1\n", self.member.http("/metrics")[1])
+        self.assertEqual(self.member.http("/readyz")[0], 503)
         self.assertIn("the audit log cannot be written", self.member.log())

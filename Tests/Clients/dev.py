@@ -122,6 +122,10 @@ class Dev(unittest.TestCase):
             self.assertNotEqual(self.run_here("certs", *refused)[0], 0, refused)
         self.assertEqual(tree_hash(self.directory), made)
         self.assertEqual(self.run_here("certs", "--client=guest")[0], 0)
+        made = tree_hash(self.directory)
+        self.assertEqual(self.run_here("certs", "--renew")[0], 0)
+        kept = {name for name, _ in made.items() & tree_hash(self.directory).items()}
+        self.assertEqual(kept, {"certs", "certs/ca.pem", "certs/ca.key"})
 
         def ask(user, line):
             return self.run_here(

@@ -5,6 +5,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+from support import http2, messages
 from support.callers import OK, Caller, Guarded, also_at_the_gateway
 from support.doors import http_connection
 from support.processes import MARTLET, Cluster
@@ -33,6 +34,19 @@ class Limits(Patient):
         self.start_with_users("--user-limits=ab:bytes=1KB")
         self.expect(OK, self.root.Put(key="a", value="v" * 50_000), self.ab.Range(key="a"))
         self.assertIn("1000 bytes a second", self.ab.Range(key="a")[1])
+
+    def test_reads_that_come_together_and_watches_of_the_past_pay_too(self):
+        self.start_with_users("--user-limits=bytes=1KB;root:none")
+        self.expect(OK, *(self.root.Put(key=key, value="v" * 50_000) for key in "ak"))
+        with http2.Connection(self.member.client_port) as connection:
+            streams = [connection.open("/etcdserverpb.KV/Range", [("token", self.ab.token)]) for _ in range(20)]
+            request = http2.grpc_frame(messages.encode("RangeRequest", {"key": b"a"}))
+            connection.write(b"".join(http2.frame(http2.DATA, http2.END_STREAM, stream, request) for stream in streams))
+            self.assertEqual([connection.wait(stream).status for stream in streams], [0] + [8] * 19)
+        call = self.point.open("Watch", {"create_request": {"key": "k", "start_revision": 1}})
+        self.addCleanup(call.close)
+        self.assertIn("events", [call.next(), call.next()][1])
+        self.assertEqual(self.point.Range(key="k")[0], 8)
 
     def test_watches_of_all_protocols_count_together(self):
         client = self.start("--address-limits=watches=1")

@@ -352,6 +352,13 @@ struct ConfigurationErrorTests {
         }
     }
 
+    @Test func `a member that joins with certificates chooses no URL in clear text`() throws {
+        let files = ["--cert-file=c", "--key-file=k", "--peer-cert-file=c", "--peer-key-file=k"]
+        let joining = try parse(["--name=n", "--join=10.0.0.1:2379"] + files)
+        #expect((joining.join + joining.listenClientURLs + joining.listenPeerURLs).allSatisfy { $0.isSecure })
+        #expect(try !parse(["--name=n", "--join=http://10.0.0.1:2379"] + files).join[0].isSecure)
+    }
+
     @Test func `the environment is checked like flags, and named in the error`() {
         #expect(message([], environment: ["ETCD_USER_LIMITS": "x=1"]).hasPrefix("ETCD_USER_LIMITS: "))
         #expect(

@@ -38,7 +38,7 @@ package struct AccessRules: Sendable {
         ]
     }
 
-    func refusal(of request: HTTPRequest) -> HTTPResponse? {
+    package func refusal(of request: HTTPRequest) -> HTTPResponse? {
         let authority = request.field("host") ?? request.field(":authority") ?? ""
         return refusal(ofHost: authority, request) ?? refusal(ofOtherOrigin: authority, request)
     }

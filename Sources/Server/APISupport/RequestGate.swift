@@ -20,10 +20,12 @@ package struct RequestGate: Sendable {
     }
 
     private let store: LocalStore
+    private let access: AccessRules
     private let kind: @Sendable (_ path: String) -> RouteKind
 
-    package init(store: LocalStore, kind: @escaping @Sendable (_ path: String) -> RouteKind) {
+    package init(store: LocalStore, access: AccessRules, kind: @escaping @Sendable (_ path: String) -> RouteKind) {
         self.store = store
+        self.access = access
         self.kind = kind
     }
 
@@ -53,11 +55,18 @@ package struct RequestGate: Sendable {
     }
 
     private func refusal(of request: HTTPRequest, _ client: StoreClient) -> HTTPResponse? {
-        guard kind(request.path) == .gateway else { return client.admit(request.caller).map { APIError($0).response } }
+        let isForGateway = kind(request.path) == .gateway
+        let refusal = access.refusal(of: request) ?? (isForGateway ? refusal(ofCertificate: request) : nil)
+        if refusal != nil || !isForGateway, let error = client.admit(request.caller) { return APIError(error).response }
+        if let refusal { client.record("request", of: request.caller, refusal: String(buffer: refusal.body)) }
+        return refusal
+    }
+
+    private func refusal(ofCertificate request: HTTPRequest) -> HTTPResponse? {
         // etcd's gateway refuses a certificate with a common name, so a proxy that has one cannot lend its rights to
         // its clients. The console marks its requests: there the certificate is that of the browser's user.
-        guard store.hasUsers, store.security.certificateUsers.contains(.commonName),
-            request.client?.certificate?.commonName.isEmpty == false, request.field("x-requested-with") == nil
+        guard store.hasUsers, let subject = request.client?.certificate, request.field("x-requested-with") == nil,
+            store.security.certificateUsers.first(where: { $0.user(in: subject) != nil }) == .commonName
         else { return nil }
         return .text(
             400, "CommonName of client sending a request against gateway will be ignored and not used as expected")

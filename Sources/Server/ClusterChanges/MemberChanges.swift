@@ -70,6 +70,14 @@ package struct MemberChanges: Sendable {
     /// Like etcd, it first checks with this member's own state whether enough members are available. If not, reading
     /// the current state might never succeed.
     package func make(_ attempt: Attempt) {
+        var attempt = attempt
+        attempt.done = { [original = attempt] result in
+            if case .failure(.refused(let error)) = result {
+                store.client(on: original.eventLoop).record(
+                    "member change", of: original.caller, refusal: error.message)
+            }
+            original.done(result)
+        }
         var objection: EtcdError?
         do throws(EtcdError) {
             _ = try attempt.judge(store.cluster)

@@ -11,6 +11,7 @@ final class WatchCall: GRPCStreamReceiver, WatchOutlet, LongCall {
     private let call: GRPCCall
     private let store: LocalStore
     private let watches: LoopWatches
+    private let meter: ((Int) -> Void)?
     private let progressInterval: TimeAmount
     /// Nil after the stream has ended.
     private var stream: WatchStream?
@@ -28,6 +29,7 @@ final class WatchCall: GRPCStreamReceiver, WatchOutlet, LongCall {
         self.store = store
         self.progressInterval = progressInterval
         watches = store.client(on: call.eventLoop).watches
+        meter = store.client(on: call.eventLoop).meter(for: call.caller)
         stream = watches.open(self)
         watches.add(self)
     }
@@ -171,6 +173,7 @@ final class WatchCall: GRPCStreamReceiver, WatchOutlet, LongCall {
 
     func send(_ events: WatchEventBytes, to id: Int64, at revision: Revision, isFragment: Bool) {
         guard stream != nil else { return }
+        meter?(events.byteCount)
         var head = WireWatchResponse<[UInt8]>(
             header: store.header(revision: revision.rawValue), watchID: id)
         head.fragment = isFragment

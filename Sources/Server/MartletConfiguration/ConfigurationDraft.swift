@@ -10,6 +10,8 @@ struct ConfigurationDraft: Sendable {
     var recordsDomain = ""
     var recordsSuffix = ""
     var meetingPlace = MeetingPlace()
+    /// Whether `--join` has only `host:port`, without a scheme.
+    var joinsWithoutScheme = false
     var olderDiscovery = ""
     var autoCompactionMode = AutoCompactionRule.Mode.periodic
     /// Its meaning depends on the mode.
@@ -30,6 +32,7 @@ struct ConfigurationDraft: Sendable {
         try checkTimes()
         try checkURLs()
         try checkJoining()
+        secureJoining()
         configuration.autoCompaction = try AutoCompactionRule(autoCompactionMode, retention: autoCompactionRetention)
         if configuration.dataDirectory.isEmpty { configuration.dataDirectory = configuration.name + ".martlet" }
         // etcd's default token does not identify a cluster.
@@ -96,6 +99,26 @@ struct ConfigurationDraft: Sendable {
     }
 
     // MARK: Joining
+
+    /// A member that joins chooses the URLs that it was not given. With certificates they must be https: otherwise it
+    /// would open a locked cluster to everybody.
+    private mutating func secureJoining() {
+        guard !configuration.join.isEmpty else { return }
+        func secure(_ place: WritableKeyPath<ServerConfiguration, [ServerURL]>) {
+            configuration[keyPath: place] = configuration[keyPath: place].map {
+                ServerURL(host: $0.host, port: $0.port, isSecure: true)
+            }
+        }
+        let missing = configuration.missingURLs
+        if configuration.autoTLS || !configuration.clientSecurity.certificateFile.isEmpty {
+            if joinsWithoutScheme { secure(\.join) }
+            if missing.contains(.listenClient) { secure(\.listenClientURLs) }
+            if missing.contains(.advertiseClient) { secure(\.advertiseClientURLs) }
+        }
+        if configuration.peerAutoTLS || !configuration.peerSecurity.certificateFile.isEmpty {
+            if missing.contains(.listenPeer) { secure(\.listenPeerURLs) }
+        }
+    }
 
     /// Checks the flags for joining, and sets what follows from them.
     private mutating func checkJoining() throws(ConfigurationError) {

@@ -407,7 +407,7 @@ enum ServerFlags {
 
     private static let joining = [
         flag(
-            "join", .clustering, .value("members", \.join, FlagText.members), default: "",
+            "join", .clustering, .other(.value("members"), setJoin), default: "",
             "Join the cluster of these members: host:port of a client port, several with commas between them. This "
                 + "member is taken in as a learner, catches up and then votes. Where there is data already, it just "
                 + "starts."),
@@ -635,6 +635,11 @@ extension ServerFlags {
         _ draft: inout ConfigurationDraft, _ text: String
     ) throws(ConfigurationError) {
         draft.peerSecurity.checksAddress = try !FlagText.boolean(text)
+    }
+
+    private static func setJoin(_ draft: inout ConfigurationDraft, _ text: String) throws(ConfigurationError) {
+        draft.join = try FlagText.members(text)
+        draft.joinsWithoutScheme = !text.contains("://")
     }
 
     private static func setTokens(_ draft: inout ConfigurationDraft, _ text: String) throws(ConfigurationError) {

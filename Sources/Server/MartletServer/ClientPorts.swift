@@ -111,7 +111,7 @@ final class ClientPorts: Sendable {
         parts.httpAPI.register(in: &router)
         var metricsRouter = HTTPRouter()
         registerStatus(in: &metricsRouter)
-        let gate = RequestGate(store: store) { [metricsRouter] path in
+        let gate = RequestGate(store: store, access: access) { [metricsRouter] path in
             metricsRouter.serves(path) || path == "/version" ? .open : Gateway.serves(path) ? .gateway : .other
         }
         router.gate = { gate.pass($0, on: $1) }

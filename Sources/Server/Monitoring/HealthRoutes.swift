@@ -105,6 +105,8 @@ package struct HealthRoutes: Sendable {
         guard let store else { return done(group == .livez ? nil : Self.isWithoutCluster) }
         switch check {
         case .serializableRead where group == .readyz && !readiness.isReached: done(Self.isCatchingUp)
+        case .serializableRead where group == .readyz && store.security.audit?.isBlocking == true:
+            done("the audit log cannot be written, and the member serves no clients")
         case .dataCorruption:
             done(store.cluster.alarms.contains { $0.kind == .corrupt } ? "alarm activated: CORRUPT" : nil)
         case .serializableRead: read(store, serializable: true, eventLoop, done)

@@ -22,6 +22,34 @@ enum AuditValue {
     static func member(_ id: NodeID) -> AuditValue { .text(hex(id.rawValue)) }
 }
 
+extension AuditValue {
+    /// Cuts texts, and leaves out the elements of lists that come after the budget of bytes is used up.
+    static func shorten(_ fields: AuditFields, to budget: inout Int) -> AuditFields {
+        fields.map { ($0.name, $0.value?.shortened(to: &budget)) }
+    }
+
+    private static let shortBytesMax = 256
+    /// About what a name and punctuation take.
+    private static let fieldBytes = 16
+
+    private func shortened(to budget: inout Int) -> AuditValue {
+        budget -= Self.fieldBytes
+        func cut(_ bytes: some Collection<UInt8>) -> [UInt8] {
+            budget -= min(bytes.count, Self.shortBytesMax)
+            return Array(bytes.prefix(Self.shortBytesMax)) + (bytes.count > Self.shortBytesMax ? "…" : "").utf8
+        }
+        switch self {
+        case .number, .flag, .secret: return self
+        case .text(let text): return .text(String(decoding: cut(text.utf8), as: UTF8.self))
+        case .bytes(let bytes): return .bytes(cut(bytes))
+        case .object(let fields): return .object(Self.shorten(fields, to: &budget))
+        case .list(let values):
+            let kept = values.compactMap { budget > 0 ? $0.shortened(to: &budget) : nil }
+            return .list(kept.count == values.count ? kept : kept + [.text("…")])
+        }
+    }
+}
+
 /// What a request asks for, as the audit log shows it (Documentation/audit.md). It never holds a password, a password's
 /// hash or a token.
 struct AuditAction {

@@ -13,8 +13,10 @@ import TransportSecurity
 /// when the file takes them again.
 package final class AuditLog: Sendable {
     private struct State {
-        var descriptor: Int32
+        var file: AuditFile
         var unwritten: [UInt8] = []
+        /// How much of the first line in `unwritten` the file has already.
+        var writtenBytes = 0
         var lostLines = 0
     }
 
@@ -28,6 +30,8 @@ package final class AuditLog: Sendable {
     private static let unwrittenBytesMax = 64 << 20
     /// Longer keys, names and paths are cut.
     private static let textBytesMax = 4_096
+    /// About this much of a refused request is recorded.
+    private static let refusalBytesMax = 1_024
 
     /// Nil if no audit log was asked for.
     init?(_ options: AuditOptions, member: String, logger: Logger) throws(ConfigurationError) {
@@ -35,15 +39,13 @@ package final class AuditLog: Sendable {
         let secret = try options.keyFile.map { path throws(ConfigurationError) in
             try SecretFile.read(path, flag: "--audit-key-file")
         }
-        let descriptor = try Self.openFile(options.path)
+        let file = try AuditFile(options.path)
         self.options = options
         self.member = member
         self.logger = logger
         key = Mutex(secret ?? [])
-        state = Mutex(State(descriptor: descriptor))
+        state = Mutex(State(file: file))
     }
-
-    deinit { state.withLock { _ = close($0.descriptor) } }
 
     /// Takes the key from the data directory unless one was given, and writes the first line. That line shows whether
     /// the file can be written before a change depends on it.
@@ -58,7 +60,7 @@ package final class AuditLog: Sendable {
     /// A start without this line before it shows that the member died, and that its last changes may be missing.
     package func stop() {
         write(AuditAction("stop").fields)
-        state.withLock { _ = fdatasync($0.descriptor) }
+        state.withLock { $0.file.synchronize() }
     }
 
     var includesReads: Bool { options.includesReads }
@@ -74,11 +76,12 @@ package final class AuditLog: Sendable {
     }
 
     /// Whether clients must not be answered now.
-    var isBlocking: Bool { options.onFailure == .stop && isFailing }
+    package var isBlocking: Bool { options.onFailure == .stop && isFailing }
 
     // MARK: Lines
 
-    func write(_ action: AuditAction, by requester: Requester, _ outcome: AuditFields) {
+    /// - Parameter isRefused: anybody can cause such a line, so it is kept short.
+    func write(_ action: AuditAction, by requester: Requester, _ outcome: AuditFields, isRefused: Bool = false) {
         let client = requester.client
         let address = client.map { client in
             client.host.map { HostAndPort(host: $0, port: client.port ?? 0).text } ?? "unix"
@@ -87,7 +90,9 @@ package final class AuditLog: Sendable {
             ("user", requester.user.map(AuditValue.text)), ("certificate", client?.certificate.map(Self.value)),
             ("address", address.map(AuditValue.text)), ("method", .text(requester.route ?? "internal")),
         ]
-        write(who + action.fields + outcome)
+        guard isRefused else { return write(who + action.fields + outcome) }
+        var budget = Self.refusalBytesMax
+        write(AuditValue.shorten(who + action.fields, to: &budget) + outcome)
     }
 
     private static func value(of subject: CertificateSubject) -> AuditValue {
@@ -146,12 +151,12 @@ package final class AuditLog: Sendable {
     /// Opens the file again after somebody has renamed it.
     package func reopen() {
         do throws(ConfigurationError) {
-            let new = try Self.openFile(options.path)
+            let new = try AuditFile(options.path)
             state.withLock { state in
-                // Half a line may be in the old file.
+                // Half a line may be in the old file. If it cannot be finished there, a new file gets all of it.
                 flush(&state)
-                close(state.descriptor)
-                state.descriptor = new
+                if new.isEmpty { state.writtenBytes = 0 }
+                state.file = new
                 flush(&state)
             }
         } catch {
@@ -159,29 +164,23 @@ package final class AuditLog: Sendable {
         }
     }
 
-    private static func openFile(_ path: String) throws(ConfigurationError) -> Int32 {
-        // A named pipe that is full counts as a failure, instead of holding up the event loops.
-        let descriptor =
-            ["stdout", "-"].contains(path)
-            ? fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, 0)
-            : open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK, 0o600)
-        guard descriptor >= 0 else {
-            throw ConfigurationError("--audit-log: \(path) cannot be opened: \(String(cString: strerror(errno)))")
-        }
-        return descriptor
-    }
-
     private func flush(_ state: inout State) {
-        while !state.unwritten.isEmpty {
-            let count = Glibc.write(state.descriptor, state.unwritten, state.unwritten.count)
+        let isPatient = !failing.load(ordering: .relaxed)
+        while state.writtenBytes < state.unwritten.count {
+            let count = state.file.write(state.unwritten[state.writtenBytes...], isPatient: isPatient)
             if count > 0 {
-                state.unwritten.removeFirst(count)
+                state.writtenBytes += count
             } else if errno != EINTR {
-                return noteFailure(String(cString: strerror(errno)))
+                noteFailure(String(cString: strerror(errno)))
+                let whole = state.unwritten[..<state.writtenBytes].lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0
+                state.unwritten.removeFirst(whole)
+                state.writtenBytes -= whole
+                return
             }
         }
-        guard failing.exchange(false, ordering: .relaxed) else { return }
         state.unwritten = []
+        state.writtenBytes = 0
+        guard failing.exchange(false, ordering: .relaxed) else { return }
         logger.info("the audit log is written again", metadata: ["lines-lost": "\(state.lostLines)"])
     }
 
@@ -191,5 +190,45 @@ package final class AuditLog: Sendable {
         logger.error(
             "the audit log cannot be written; this member \(effect) (--audit-on-failure)",
             metadata: ["path": "\(options.path)", "reason": "\(reason)"])
+    }
+}
+
+/// A file, or a pipe or socket whose reader may stall.
+private final class AuditFile: Sendable {
+    private let descriptor: Int32
+    private let isRegular: Bool
+    /// Whether it was a file without content when it was opened.
+    let isEmpty: Bool
+
+    private static let stallMilliseconds: Int32 = 500
+
+    init(_ path: String) throws(ConfigurationError) {
+        let standard = ["stdout": STDOUT_FILENO, "-": STDOUT_FILENO, "stderr": STDERR_FILENO][path]
+        let descriptor =
+            standard.map { fcntl($0, F_DUPFD_CLOEXEC, 0) }
+            ?? open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK, 0o600)
+        var status = stat()
+        guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
+            throw ConfigurationError("--audit-log: \(path) cannot be opened: \(String(cString: strerror(errno)))")
+        }
+        self.descriptor = descriptor
+        isRegular = status.st_mode & S_IFMT == S_IFREG
+        isEmpty = isRegular && status.st_size == 0
+    }
+
+    deinit { close(descriptor) }
+
+    func synchronize() { fdatasync(descriptor) }
+
+    /// As the system call, but a stalled reader is an error. Other processes share standard output, so it cannot be
+    /// made non-blocking. Instead, this writes only what a pipe that is ready takes at once.
+    /// - Parameter isPatient: wait a moment for the reader.
+    func write(_ bytes: ArraySlice<UInt8>, isPatient: Bool) -> Int {
+        var wanted = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
+        errno = EAGAIN
+        guard isRegular || poll(&wanted, 1, isPatient ? Self.stallMilliseconds : 0) > 0 else { return -1 }
+        return bytes.prefix(isRegular ? .max : Int(PIPE_BUF)).withUnsafeBytes {
+            Glibc.write(descriptor, $0.baseAddress, $0.count)
+        }
     }
 }

@@ -113,6 +113,12 @@ package final class Limiter: Sendable {
         }
     }
 
+    func requireNoDebt(of holders: [Holder]) throws(LimitExcess) {
+        try state.withLock { state throws(LimitExcess) in
+            for holder in holders { try require(.bytes, of: holder, &state, at: .now()) }
+        }
+    }
+
     func charge(bytes: Int, to holders: [Holder], at now: NIODeadline = .now()) {
         update(holders, at: now) { $0.bytes += Double(bytes) }
     }

@@ -32,6 +32,10 @@ final class Requester: Sendable {
         try limited { limiter throws(LimitExcess) in try limiter.admit(holders, on: client) }
     }
 
+    func requireNoDebt() throws(StoreError) {
+        try limited { limiter throws(LimitExcess) in try limiter.requireNoDebt(of: holders) }
+    }
+
     func reserveWatch() throws(StoreError) -> AnyObject? {
         try limited { limiter throws(LimitExcess) in try limiter.reserveWatch(for: holders) }
     }
@@ -66,7 +70,12 @@ final class Requester: Sendable {
     }
 
     func record(_ action: AuditAction, failure: StoreError) {
-        let result = if case .undecided = failure { "unknown" } else { "refused" }
-        security.audit?.write(action, by: self, [("result", .text(result)), ("error", .text("\(failure)"))])
+        guard case .undecided = failure else { return record(action, refusal: "\(failure)") }
+        security.audit?.write(action, by: self, [("result", .text("unknown")), ("error", .text("\(failure)"))])
+    }
+
+    func record(_ action: AuditAction, refusal: String) {
+        let outcome: AuditFields = [("result", .text("refused")), ("error", .text(refusal))]
+        security.audit?.write(action, by: self, outcome, isRefused: true)
     }
 }

@@ -92,6 +92,20 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
         }
     }
 
+    /// Charges the bytes of events to the caller; nil if there are no limits.
+    package func meter(for caller: Caller) -> ((_ bytes: Int) -> Void)? {
+        guard shared.security.limiter != nil, let requester = requester(caller) else { return nil }
+        return { requester.charge(bytes: $0) }
+    }
+
+    /// Writes the audit line for a client's request that its handler has decided by itself.
+    /// - Parameter refusal: nil if the request was granted.
+    package func record(_ action: String, name: String? = nil, of caller: Caller, refusal: String?) {
+        guard case .client = caller, let requester = requester(caller) else { return }
+        let action = AuditAction(action, [("name", name.map(AuditValue.text))])
+        if let refusal { requester.record(action, refusal: refusal) } else { try? requester.record(action) }
+    }
+
     func requester(_ caller: Caller, _ permit: Permit? = nil) -> Requester? {
         isObserving ? Requester(caller, permit ?? permits.permit(for: caller), shared.security) : nil
     }

@@ -46,6 +46,10 @@ package struct StoreView: Sendable {
         }
     }
 
+    /// Goes on if the caller is within its limit of bytes. Reads that arrive together are all admitted before the first
+    /// one is charged, so each asks again before it starts.
+    package func requireNoDebt() throws(StoreError) { try requester?.requireNoDebt() }
+
     /// Goes on if the caller may do everything.
     package func requireRoot() throws(StoreError) { try check(.request, StoreClient.root) }
 
@@ -90,6 +94,7 @@ package struct StoreView: Sendable {
 
     /// Hands over the pairs as they are read, and then says what there is to say beside them.
     package func range<V: RangeVisitor>(_ query: RangeQuery, into visitor: inout V) throws(StoreError) -> RangeSummary {
+        try requireNoDebt()
         try read(AuditAction("range", query.range)) { $0.mayRead(query.range) }
         do throws(ReadError) {
             guard let requester else { return try state.range(query, into: &visitor) }
@@ -147,6 +152,7 @@ package struct StoreView: Sendable {
 
     /// A transaction that only reads.
     package func evaluate(_ transaction: Transaction) throws(StoreError) -> TransactionAnswer {
+        try requireNoDebt()
         // As in etcd, an anonymous client may ask for nothing.
         let isFree = if case .nobody(.userNameEmpty) = permit { transaction == Transaction() } else { false }
         if !isFree { try read(AuditAction(transaction)) { $0.allow(transaction) } }

@@ -26,6 +26,7 @@ package final class StoreWatch: WatchOutlet {
 
     private let watches: LoopWatches
     private unowned let reader: (any EventReader)?
+    private let meter: ((Int) -> Void)?
     private var stream: WatchStream?
     private var handler: ((Notice) -> Void)?
 
@@ -38,6 +39,7 @@ package final class StoreWatch: WatchOutlet {
     ) {
         watches = client.watches
         self.reader = reader
+        meter = client.meter(for: caller)
         self.handler = handler
         let stream = watches.open(self)
         self.stream = stream
@@ -87,6 +89,7 @@ package final class StoreWatch: WatchOutlet {
     }
 
     package func send(_ events: WatchEventBytes, to id: Int64, at revision: Revision, isFragment: Bool) {
+        meter?(events.unencoded.reduce(0) { $0 + $1.keyValue.byteCount })
         tell(.events(events.unencoded, through: revision))
     }
 }

@@ -27,6 +27,7 @@ extension GlobalOptions {
                 return (answer, page.body)
             }
             if page.status == 401 { throw .failed("this cluster has users; say who you are with --user") }
+            if page.status == 431 { throw .failed("the key is too long for a URL") }
             if page.status != 404, let refusal = try? JSONDecoder().decode(Refusal.self, from: Data(page.body)) {
                 throw .failed(refusal.message)
             }

@@ -14,7 +14,7 @@ struct CertsCommand: ParsableCommand {
               martlet certs && martlet dev --certs certs
               martlet certs a=10.0.0.1 b=10.0.0.2 c=10.0.0.3,c.example.org --client root
               martlet certs --client alice
-              martlet certs a=10.0.0.1 --renew
+              martlet certs --renew
             """)
 
     @Argument(help: ArgumentHelp("Members, each with its addresses and host names.", valueName: "name=hosts"))
@@ -24,7 +24,7 @@ struct CertsCommand: ParsableCommand {
     @Option(help: ArgumentHelp("Where the files go.", valueName: "path")) var dir = "certs"
     @Option(help: ArgumentHelp("How long they are valid. The authority lasts ten years more.", valueName: "number"))
     var days: Int64 = 365
-    @Flag(help: "Replace certificates that are there. The authority always stays.") var renew = false
+    @Flag(help: "Replace the named certificates, or without names all. The authority stays.") var renew = false
 
     private typealias Order = (name: String, plan: CertificatePlan)
 
@@ -50,10 +50,16 @@ struct CertsCommand: ParsableCommand {
         Output.print(report(orders, hasNewAuthority: found == nil))
     }
 
-    private var isForThisMachine: Bool { members.isEmpty && client.isEmpty }
+    private var isForThisMachine: Bool { members.isEmpty && client.isEmpty && !renew }
 
     private func orders() throws(CommandFailure) -> [Order] {
+        let known = renew ? renewals() : []
+        if renew, members.isEmpty, client.isEmpty {
+            guard !known.isEmpty else { throw .failed("\(dir) has no certificates to renew; name another --dir") }
+            return known
+        }
         var orders: [Order] = (isForThisMachine ? ["m1", "m2", "m3"] : members).map { text in
+            if let same = known.first(where: { $0.name == text && $0.plan.use == .both }) { return same }
             let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             var plan = plan(.both, CertificateFolder.memberName, days: days)
             // A name alone is a host name, too.
@@ -66,7 +72,21 @@ struct CertsCommand: ParsableCommand {
         for (name, _) in orders where name.contains("/") || !taken.insert(name).inserted {
             throw .badArguments("the name \"\(name)\" is reserved, is given twice or has a slash; choose another one")
         }
+        for (name, plan) in orders where known.contains(where: { $0.name == name && $0.plan.use != plan.use }) {
+            throw .badArguments("a member and a user cannot both be called \"\(name)\"; choose another name")
+        }
         return orders
+    }
+
+    /// The certificates that this command has made before, with the same names and new dates.
+    private func renewals() -> [Order] {
+        folder.subjects().compactMap { name, subject in
+            let isMember = subject.commonName == CertificateFolder.memberName
+            guard name != CertificateFolder.authority, isMember || subject.commonName == name else { return nil }
+            var plan = plan(isMember ? .both : .dialling, subject.commonName, days: days)
+            plan.hosts = subject.hosts
+            return (name, plan)
+        }
     }
 
     private func plan(_ use: CertificatePlan.Use, _ commonName: String, days: Int64) -> CertificatePlan {
@@ -122,6 +142,15 @@ struct CertificateFolder: Equatable {
     func environment(ofUser name: String) -> String {
         "export ETCDCTL_CACERT=\(certificate(Self.authority)) ETCDCTL_CERT=\(certificate(name)) "
             + "ETCDCTL_KEY=\(key(name))"
+    }
+
+    func subjects() -> [(name: String, subject: CertificateSubject)] {
+        let files = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+        return files.sorted().filter { $0.hasSuffix(".pem") }.compactMap { file in
+            let name = String(file.dropLast(".pem".count))
+            let pem = FileManager.default.contents(atPath: certificate(name)) ?? Data()
+            return (try? Certificate.read(pem: Array(pem)).first).map { (name, $0.subject) }
+        }
     }
 
     /// Nil if there is none yet.

@@ -41,6 +41,7 @@ package struct APIRoutes: Sendable {
             case .failure(let error): call.fail(error)
             case .success(let view):
                 do throws(StoreError) {
+                    try view.requireNoDebt()
                     call.respond(try response(view))
                 } catch {
                     call.fail(error)

@@ -32,7 +32,8 @@ package struct JoinRoutes: Sendable {
                 if let refusal = joins.refusal(of: request.caller, showing: question.token, on: eventLoop) {
                     return respond(.failure(refusal))
                 }
-                joins.join(question, by: .itself, on: eventLoop, respond)
+                joins.join(
+                    question, by: .itself, on: eventLoop, recorded("join", question.name, request, eventLoop, respond))
             }
         }
         router.on(["POST"], AddressNews.path) { request, eventLoop, respond in
@@ -40,7 +41,7 @@ package struct JoinRoutes: Sendable {
                 if let refusal = joins.refusal(of: request.caller, showing: question.token, on: eventLoop) {
                     return respond(.failure(refusal))
                 }
-                joins.move(question, on: eventLoop, respond)
+                joins.move(question, on: eventLoop, recorded("move", question.memberID, request, eventLoop, respond))
             }
         }
         let join = joins.changes.store.only(.root, refusal: Self.refusal) { request, eventLoop, respond in
@@ -58,6 +59,17 @@ package struct JoinRoutes: Sendable {
             }
         }
         router.on(["POST"], "/join", join)
+    }
+
+    /// A member that shows the cluster's token is no user. This member makes the change for it, and records who asked.
+    private func recorded(
+        _ action: String, _ name: String, _ request: HTTPRequest, _ eventLoop: any EventLoop, _ respond: @escaping Place
+    ) -> Place {
+        { result in
+            let refusal: String? = if case .failure(let refusal) = result { refusal.sentence } else { nil }
+            joins.changes.store.client(on: eventLoop).record(action, name: name, of: request.caller, refusal: refusal)
+            respond(result)
+        }
     }
 
     private static func url(_ address: String) -> String {

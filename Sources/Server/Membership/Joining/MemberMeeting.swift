@@ -90,6 +90,10 @@ struct MemberMeeting: Sendable {
                 guard case .waiting(let present, let size) = found else { break }
                 news = "\(present) of the cluster's \(size) first members have come; waiting for the others"
             } catch {
+                if error == .etcd(.authFailed) {
+                    finding = .impossible("--discovery-user or --discovery-password is wrong")
+                    break
+                }
                 // The place may come up later than those who meet there.
                 news = "--discovery-endpoints \(place.endpoints) do not answer yet: \(error)"
             }
