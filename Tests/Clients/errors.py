@@ -8,6 +8,7 @@ Those of users and roles are in `users.py`. What cannot be raised:
   before. MembershipRulesTests has it;
 - `cluster ID mismatch`: said to peers only, on their own port;
 - `not capable`: of etcd's start as a mixture of v2 and v3; there is nothing here that is not capable;
+- `leader changed`, `possibly due to previous leader failure`: such requests go to the next leader (`Clusters` here);
 - `watch canceled`, `request canceled`: said to clients that have gone away, so that nobody hears them;
 - `context deadline exceeded` with etcd's prefix: etcd, too, answers with gRPC's own text, without it (`Stalled` here,
   `grpc_raw.WithoutQuorum`);
@@ -392,40 +393,30 @@ class Clusters(unittest.TestCase):
                   older=(UNKNOWN, NOT_ENOUGH))
         raise_all(self, [row], *either(start))
 
-    def test_leader_changed(self):
-        """While the leader hands over, it takes nothing from others: here to one that is stopped. At etcd it is reads
-        that are told so, by chance; its leader drops such a put, and time runs out."""
+    def test_a_put_waits_for_a_handover_that_fails(self):
+        """While the leader hands over, it takes nothing: here to one that is stopped. etcd's leader drops such a put,
+        and time runs out."""
         (leader, (follower, target)), _ = self.clusters("hand-over")
         self.signal(signal.SIGSTOP, target)
         moving = threading.Thread(
             target=over_grpc, args=(leader, MAINTENANCE + "MoveLeader", {"targetID": member_id(target)}))
         moving.start()
         time.sleep(0.2)
-        raise_all(self, [Row("put", UNAVAILABLE, "etcdserver: leader changed", KV + "Put", PUT)], follower, None)
+        puts = (functools.partial(over_grpc, member, KV + "Put", PUT) for member in (leader, follower))
+        self.assertEqual(at_once(*puts), [(0, "")] * 2)
         moving.join()
         self.signal(signal.SIGCONT, target)
 
-    def test_timed_out_by_leader_failure(self):
-        """Puts that were on their way to a leader that stops; another one is elected before the time is up. etcd 3.5.1
-        says so where the new leader was asked, ours wherever. Again, if a split vote made that last longer than either
-        looks back."""
-        text = "etcdserver: request timed out, possibly due to previous leader failure"
-        expected = [(UNAVAILABLE, text), said_by_gateway(KV + "Put", UNAVAILABLE, text)]
-        for program, enough in ((MARTLET, 2), (ETCD, 1)):
-            if not program.exists():
-                continue
-            for attempt in range(4):
-                leader, followers = self.cluster(program, f"leader-failure-{attempt}")
-                leader.process.send_signal(signal.SIGSTOP)
-                answers = at_once(*(
-                    functools.partial(ask, follower, KV + "Put", PUT) for follower in followers
-                    for ask in DOORS.values()
-                ))
-                answers = [answers[:2], answers[2:]]
-                if answers.count(expected) >= enough:
-                    break
-            else:
-                self.fail(f"{kind(program)}: {answers}")
+    def test_a_put_outlives_a_leader_that_stops(self):
+        """etcd says "request timed out, possibly due to previous leader failure"."""
+        leader, followers = self.cluster(MARTLET, "leader-failure")
+        self.signal(signal.SIGSTOP, leader)
+        puts = (functools.partial(over_grpc, follower, KV + "Put", PUT) for follower in followers)
+        self.assertEqual(at_once(*puts), [(0, "")] * 2)
+        # It finds both puts in its sockets now.
+        self.signal(signal.SIGCONT, leader)
+        time.sleep(1)
+        self.assertIn('"version":"2"', leader.http("/v3/kv/range", "POST", '{"key":"aw=="}')[1])
 
     def test_timed_out_by_lost_connection(self):
         """A put that was on its way when the connection ended; the leader stays."""

@@ -21,6 +21,8 @@ package enum MessageCodec {
         case timeoutNow = 14
         case transferLeadership = 15
         case forwardAnswer = 16
+        /// A member of an earlier version would ignore the term of proposals. It cannot read this tag.
+        case proposeInTerm = 17
     }
 
     /// What the rest of a frame may contain. All messages of a frame share one allowance.
@@ -133,7 +135,7 @@ extension MessageCodec {
     }
 
     static func encode(_ message: Message, into writer: inout FixedWriter) {
-        writer.write(tag(of: message.body).rawValue)
+        writer.write(tag(of: message).rawValue)
         writer.write(message.from.rawValue)
         writer.write(message.to.rawValue)
         writer.writeVarint(message.term.rawValue)
@@ -174,8 +176,8 @@ extension MessageCodec {
         }
     }
 
-    private static func tag(of body: Message.Body) -> Tag {
-        switch body {
+    private static func tag(of message: Message) -> Tag {
+        switch message.body {
         case .appendEntries: .appendEntries
         case .appendEntriesReply(let reply): reply.outcome == .accepted ? .appendAccepted : .appendRejected
         case .heartbeat: .heartbeat
@@ -185,7 +187,7 @@ extension MessageCodec {
         case .preVote: .preVote
         case .preVoteReply: .preVoteReply
         case .installSnapshot: .installSnapshot
-        case .propose: .propose
+        case .propose: message.term == .zero ? .propose : .proposeInTerm
         case .readIndex: .readIndex
         case .readIndexReply: .readIndexReply
         case .timeoutNow: .timeoutNow
@@ -275,7 +277,7 @@ extension MessageCodec {
             let term = Term(try reader.readVarint())
             let configuration = try decodeConfiguration(&reader, allowance: &allowance)
             return .installSnapshot(SnapshotDescription(index: index, term: term, configuration: configuration))
-        case .propose: return .propose(try decodeProposals(&reader, allowance: &allowance))
+        case .propose, .proposeInTerm: return .propose(try decodeProposals(&reader, allowance: &allowance))
         case .readIndex: return .readIndex(ReadID(try reader.readUInt64()))
         case .readIndexReply:
             let read = ReadID(try reader.readUInt64())

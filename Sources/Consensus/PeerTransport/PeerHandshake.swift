@@ -16,6 +16,8 @@ package struct PeerFeatures: OptionSet, Hashable, Sendable {
     /// A connection for messages also carries the acceptor's messages, and the acceptor may ask the dialler to dial for
     /// a snapshot.
     package static let bothWays = PeerFeatures(rawValue: 1 << 3)
+    /// Forwarded proposals name a term, and only the leader of that term accepts them.
+    package static let proposalTerms = PeerFeatures(rawValue: 1 << 4)
 }
 
 /// What a connection is used for.

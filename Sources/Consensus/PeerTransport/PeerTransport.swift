@@ -19,7 +19,13 @@ package protocol PeerTransport: AnyObject, Sendable {
     /// Sets the other members and their addresses. The transport closes the connections of members that are no longer
     /// in the list.
     func setPeers(_ peers: [PeerAddress])
+    /// Whether the member is known to run a version without this feature.
+    func lacks(_ feature: PeerFeatures, _ node: NodeID) -> Bool
     func stop()
+}
+
+extension PeerTransport {
+    package func lacks(_ feature: PeerFeatures, _ node: NodeID) -> Bool { false }
 }
 
 package struct PeerAddress: Hashable, Sendable {

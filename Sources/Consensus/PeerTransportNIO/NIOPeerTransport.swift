@@ -201,11 +201,18 @@ package final class NIOPeerTransport: PeerTransport {
     // MARK: Sending
 
     package func send(_ messages: [Message]) {
-        let links = phase.withLock { phase in
-            guard case .running(let running) = phase else { return [PeerLink]() }
+        for link in runningLinks { link.enqueue(messages) }
+    }
+
+    package func lacks(_ feature: PeerFeatures, _ node: NodeID) -> Bool {
+        runningLinks.contains { $0.node == node && $0.lacks(feature) }
+    }
+
+    private var runningLinks: [PeerLink] {
+        phase.withLock { phase in
+            guard case .running(let running) = phase else { return [] }
             return running.links
         }
-        for link in links { link.enqueue(messages) }
     }
 
     /// Calls the completion on a thread of the transport, or at once if the stream cannot begin.

@@ -20,7 +20,9 @@ package struct NIOPeerTransportOptions: Sendable {
     package var wire = PeerWireLimits()
     /// The protocol versions to offer. Tests set it to simulate members of different versions.
     package var versions = PeerFrame.versions
-    package var features: PeerFeatures = [.forwardAnswers, .resumableSnapshots, .compressedSnapshots, .bothWays]
+    package var features: PeerFeatures = [
+        .forwardAnswers, .resumableSnapshots, .compressedSnapshots, .bothWays, .proposalTerms,
+    ]
     /// Whether a member may connect that is not in the list of ``PeerTransport/setPeers(_:)``. Called on event loops,
     /// so it must not block.
     package var isKnown: (@Sendable (NodeID) -> Bool)?

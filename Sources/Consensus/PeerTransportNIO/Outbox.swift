@@ -28,7 +28,7 @@ struct Outbox {
     private let wire: PeerWireLimits
     private(set) var isUp = false
     /// The features that both ends support, while the connection is up.
-    private var features: PeerFeatures = []
+    private(set) var features: PeerFeatures = []
     /// The event loop is writing, or will write, until the queue is empty.
     private(set) var isDraining = false
     /// Increases when a connection comes up or is lost, so that the end of an old write is not counted for a new

@@ -12,7 +12,7 @@ internal import Synchronization
 /// the other member has opened, if it accepts messages there (`PeerFeatures.bothWays`). This helps if the other member
 /// cannot be dialled, for example because of a firewall, or because its name does not resolve to it yet.
 ///
-/// `enqueue` may be called on any thread. Use everything else only on the link's event loop.
+/// `enqueue` and `lacks` may be called on any thread. Use everything else only on the link's event loop.
 final class PeerLink: PeerConnectionOwner, @unchecked Sendable {
     private enum Phase {
         /// No endpoints are known.
@@ -114,6 +114,8 @@ final class PeerLink: PeerConnectionOwner, @unchecked Sendable {
         // Do not call the receiver here: the caller may hold a lock that the receiver needs.
         if isReportDue { eventLoop.execute { self.context.receiver.unreachable(self.node) } }
     }
+
+    func lacks(_ feature: PeerFeatures) -> Bool { outbox.withLock { $0.isUp && !$0.features.contains(feature) } }
 
     // MARK: Writing
 

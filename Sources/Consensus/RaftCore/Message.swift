@@ -1,8 +1,7 @@
 /// A message between members.
 ///
 /// `term` is the sender's term, with two exceptions. In ``Body/preVote(_:)`` it is the term in which the sender would
-/// campaign. In forwarded proposals and reads, and in the answers to them, it is zero, because they do not belong to a
-/// term.
+/// campaign. In forwarded reads, and in ``Body/forwardAnswer(_:)``, it is zero, because they do not belong to a term.
 public struct Message: Hashable, Sendable {
     public var from: NodeID
     public var to: NodeID
@@ -29,7 +28,9 @@ public struct Message: Hashable, Sendable {
         /// transferred separately, and the receiver's core gets this message when all of them have arrived and been
         /// checked.
         case installSnapshot(SnapshotDescription)
-        /// Proposals that a follower forwards to the leader (§8). The cluster itself never sends them twice.
+        /// Proposals that a follower forwards to the leader (§8).
+        ///
+        /// They become entries of the message's term, or no entries at all. With term zero, any term will do.
         case propose([Proposal])
         /// A follower asks the leader for a read index (§6.4 of the thesis).
         case readIndex(ReadID)

@@ -175,7 +175,7 @@ extension RaftCore {
 }
 
 extension Message {
-    /// Forwarded proposals and reads, and the answers to them, are valid in any term.
+    /// Forwarded proposals and reads, and the answers to them, never change the receiver's term.
     fileprivate var belongsToTerm: Bool {
         switch body {
         case .propose, .readIndex, .forwardAnswer: false

@@ -42,6 +42,12 @@
         public static let forwardsProposalsTwice = Self(rawValue: 1 << 21)
         /// A read is answered from the newest view, although its index is not applied yet.
         public static let readsBeforeApplied = Self(rawValue: 1 << 22)
+        /// A leader accepts proposals that were forwarded to it in an earlier term.
+        public static let acceptsLateProposals = Self(rawValue: 1 << 23)
+        /// A proposal is repeated although an installed snapshot may contain it.
+        public static let repeatsAcrossSnapshots = Self(rawValue: 1 << 24)
+        /// A proposal is repeated before the last entries of its term are applied.
+        public static let repeatsBeforeTermEnds = Self(rawValue: 1 << 25)
 
         /// All mistakes by name.
         public static let names: [(name: String, fault: Self)] = [
@@ -68,6 +74,9 @@
             ("appliedIndexOutsideBatch", .appliedIndexOutsideBatch),
             ("forwardsProposalsTwice", .forwardsProposalsTwice),
             ("readsBeforeApplied", .readsBeforeApplied),
+            ("acceptsLateProposals", .acceptsLateProposals),
+            ("repeatsAcrossSnapshots", .repeatsAcrossSnapshots),
+            ("repeatsBeforeTermEnds", .repeatsBeforeTermEnds),
         ]
     }
 #endif
@@ -88,6 +97,7 @@ extension RaftCore {
         var readsBeforeFirstCommit: Bool { options.faults.contains(.readsBeforeFirstCommit) }
         var takesChangesTooEarly: Bool { options.faults.contains(.takesChangesTooEarly) }
         var leaseOutlivesTransfer: Bool { options.faults.contains(.leaseOutlivesTransfer) }
+        var acceptsLateProposals: Bool { options.faults.contains(.acceptsLateProposals) }
     #else
         @inline(__always) var truncatesOnLateAppend: Bool { false }
         @inline(__always) var heartbeatsTellWholeCommit: Bool { false }
@@ -95,6 +105,7 @@ extension RaftCore {
         @inline(__always) var readsBeforeFirstCommit: Bool { false }
         @inline(__always) var takesChangesTooEarly: Bool { false }
         @inline(__always) var leaseOutlivesTransfer: Bool { false }
+        @inline(__always) var acceptsLateProposals: Bool { false }
     #endif
 }
 

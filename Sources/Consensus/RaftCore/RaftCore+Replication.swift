@@ -13,29 +13,27 @@ extension RaftCore {
                 effects.emit(.proposalsRefused(count: count, reason: .forwardingDisabled))
                 return
             }
-            effects.emit(
-                .send(Message(from: options.id, to: known, term: .zero, body: .propose(proposals))))
-            return
+            return send(.propose(proposals), to: known, into: &effects)
         }
         propose(proposals, from: nil, &leader, into: &effects)
         role = .leader(leader)
     }
 
     /// Handles proposals that another member has forwarded.
+    ///
+    /// Only the leader of the message's term accepts them, and nobody forwards them further. The sender relies on this
+    /// when it proposes them again in a later term.
     mutating func onForwarded(
         _ proposals: [Proposal], _ message: borrowing Message, into effects: inout Effects
     ) {
         guard !proposals.isEmpty else { return }
-        if var leader = takeLeadership() {
-            propose(proposals, from: message.from, &leader, into: &effects)
-            role = .leader(leader)
-        } else if let known = knownLeader, known != message.from, options.forwardsProposals {
-            effects.emit(
-                .send(Message(from: options.id, to: known, term: .zero, body: .propose(proposals))))
-        } else {
-            ignore(message, "proposals, and no leader to pass them on to", into: &effects)
-            effects.emit(.forwardRefused(.proposals(proposals, reason: .noLeader), from: message.from))
+        let meantTerm = message.term
+        guard meantTerm == term || meantTerm == .zero || acceptsLateProposals, var leader = takeLeadership() else {
+            ignore(message, "proposals, and not the leader of their term", into: &effects)
+            return effects.emit(.forwardRefused(.proposals(proposals, reason: .noLeader), from: message.from))
         }
+        propose(proposals, from: message.from, &leader, into: &effects)
+        role = .leader(leader)
     }
 
     private mutating func propose(

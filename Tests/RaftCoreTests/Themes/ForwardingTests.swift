@@ -53,6 +53,19 @@ import Testing
         #expect(refused == [.proposals([proposal], reason: .noLeader)])
     }
 
+    @Test(arguments: [1, 3] as [UInt64])
+    func `proposals of an earlier term are neither accepted nor passed on`(nextLeader: UInt64) {
+        var cluster = settled()
+        cluster.campaign(2)
+        cluster.campaign(nextLeader)
+        let before = cluster.core(nextLeader).lastIndex
+        let late = [Proposal(payload: [1])]
+        cluster.step(1, .received(Message(from: NodeID(2), to: NodeID(1), term: Term(1), body: .propose(late))))
+        cluster.settle()
+        #expect(cluster.leaders == [nextLeader] && cluster.core(nextLeader).lastIndex == before)
+        #expect(cluster[1].refusedForwards.map(\.what) == [.proposals(late, reason: .noLeader)])
+    }
+
     @Test func `an answer comes out as it went in, from members only`() {
         var cluster = settled()
         let answer = ForwardAnswer.proposalsRefused([4, 5], reason: .transferring)

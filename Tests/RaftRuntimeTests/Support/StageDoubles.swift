@@ -10,11 +10,14 @@ final class RecordingMailbox<Input: Sendable>: Mailbox {
     func post(_ input: Input) { inputs.withLock { $0.append(input) } }
     func post(contentsOf inputs: [Input]) { for input in inputs { post(input) } }
     func postQuietly(_ input: Input) { post(input) }
+    func take() -> [Input] { inputs.withLock { exchange(&$0, with: []) } }
 }
 
 /// Keeps what is sent, and delivers nothing.
 final class RecordingTransport: PeerTransport {
     let sent = Mutex<[Message]>([])
+    let olderMembers = Mutex<[NodeID]>([])
+    func lacks(_ feature: PeerFeatures, _ node: NodeID) -> Bool { olderMembers.withLock { $0.contains(node) } }
     func send(_ messages: [Message]) { sent.withLock { $0 += messages } }
     func sendSnapshot(
         _ description: Message, from source: any SnapshotSource, completion: @escaping @Sendable (Bool) -> Void

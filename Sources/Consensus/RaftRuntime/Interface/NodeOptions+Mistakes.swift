@@ -13,6 +13,8 @@ extension NodeOptions {
         var acknowledgesFailedWrites: Bool { faults.contains(.acknowledgesFailedWrites) }
         var forwardsProposalsTwice: Bool { faults.contains(.forwardsProposalsTwice) }
         var readsBeforeApplied: Bool { faults.contains(.readsBeforeApplied) }
+        var repeatsAcrossSnapshots: Bool { faults.contains(.repeatsAcrossSnapshots) }
+        var repeatsBeforeTermEnds: Bool { faults.contains(.repeatsBeforeTermEnds) }
     #else
         @inline(__always) var votesAreNotPersisted: Bool { false }
         @inline(__always) var leaseIgnoresPause: Bool { false }
@@ -23,5 +25,7 @@ extension NodeOptions {
         @inline(__always) var acknowledgesFailedWrites: Bool { false }
         @inline(__always) var forwardsProposalsTwice: Bool { false }
         @inline(__always) var readsBeforeApplied: Bool { false }
+        @inline(__always) var repeatsAcrossSnapshots: Bool { false }
+        @inline(__always) var repeatsBeforeTermEnds: Bool { false }
     #endif
 }

@@ -3,7 +3,7 @@ package import RaftCore
 /// Identifies a proposal in the whole cluster: the proposer, and the proposer's own number for it.
 ///
 /// Each command in the log begins with this id. When the entry is applied, the proposer uses the id to find the waiting
-/// client. No proposal is ever made twice.
+/// client. A command that is proposed again gets a new id.
 package struct ProposalID: Hashable, Sendable {
     package static let encodedBytes = 16
 

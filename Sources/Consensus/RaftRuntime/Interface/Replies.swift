@@ -3,7 +3,7 @@ package import RaftCore
 /// Why a request has no result.
 package enum RequestFailure: Error, Hashable, Sendable {
     case noLeader
-    /// The leader is transferring its leadership. The request was not accepted and may be sent again.
+    /// The leader is changing. The request will not take effect and may be sent again.
     case leaderChanging
     /// Too many requests wait to be committed or applied. The request was not accepted.
     case tooManyRequests

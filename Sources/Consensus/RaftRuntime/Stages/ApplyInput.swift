@@ -3,7 +3,9 @@ package import RaftCore
 /// The inputs of the apply stage.
 package enum ApplyInput<Machine: NodeMachine>: Sendable {
     /// These proposals of this node were submitted. Their entries may come later. All have the same deadline.
-    case expect([PendingProposal<Machine>], deadline: UInt64)
+    ///
+    /// `term` is the only term in which they can become entries; nil if the leader does not promise that.
+    case expect([PendingProposal<Machine>], term: Term?, deadline: UInt64)
     /// The leader has refused this node's proposals with these numbers. They will not be applied.
     case refused([UInt64], RequestFailure)
     /// Apply these committed entries, in order.
@@ -24,4 +26,6 @@ package enum ApplyInput<Machine: NodeMachine>: Sendable {
 package struct PendingProposal<Machine: NodeMachine>: Sendable {
     package var sequence: UInt64
     package var ticket: Ticket<Machine.Result>
+    /// The command, to propose it again. It is nil for a change of the configuration, which its caller judges again.
+    package var payload: [UInt8]?
 }

@@ -13,6 +13,14 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         var published: PublishedState<Machine.View>
     }
 
+    /// Proposals that went to the leader together.
+    private struct Submission {
+        var sequences: ClosedRange<UInt64>
+        var deadline: UInt64
+        /// If they are applied, this stage applies them in this term; nil if that is not certain.
+        var term: Term?
+    }
+
     /// The number of entries after which answers are sent and the view is published. In a long batch, the first answers
     /// must not wait for the last entry.
     private static var entriesPerPublication: Int { 512 }
@@ -23,9 +31,11 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     private var options: NodeOptions
     private let outlets: Outlets
     private var replies = ReplyBatch<Machine.Result>()
-    private var pending: [UInt64: Ticket<Machine.Result>] = [:]
+    private var pending: [UInt64: PendingProposal<Machine>] = [:]
     /// Sorted by deadline. This is also the order of the proposals if all have the same timeout.
-    private var deadlines: [(deadline: UInt64, first: UInt64, last: UInt64)] = []
+    private var submissions: [Submission] = []
+    /// The newest term that consensus knows to be applied.
+    private var reportedTerm = Term.zero
     private var waitingReads: [(index: LogIndex, tickets: [Ticket<Machine.View>], deadline: UInt64)] = []
 
     private var held: [Entry] = []
@@ -80,12 +90,17 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
 
     private func take(_ input: Input) throws {
         switch input {
-        case .expect(let proposals, let deadline):
+        case .expect(let proposals, let term, let deadline):
             guard !proposals.isEmpty else { return }
-            for place in 0..<proposals.count { pending[proposals[place].sequence] = proposals[place].ticket }
-            var place = deadlines.count
-            while place > 0, deadlines[place - 1].deadline > deadline { place -= 1 }
-            deadlines.insert((deadline, proposals[0].sequence, proposals[proposals.count - 1].sequence), at: place)
+            for place in 0..<proposals.count { pending[proposals[place].sequence] = proposals[place] }
+            var place = submissions.count
+            while place > 0, submissions[place - 1].deadline > deadline { place -= 1 }
+            let sequences = proposals[0].sequence...proposals[proposals.count - 1].sequence
+            submissions.insert(Submission(sequences: sequences, deadline: deadline, term: term), at: place)
+        case .refused(let sequences, .noLeader), .refused(let sequences, .leaderChanging):
+            let refused = Set(sequences)
+            // A member that does not lead refuses whole messages, and each message is one submission.
+            giveBack(submissions.filter { refused.contains($0.sequences.lowerBound) })
         case .refused(let sequences, let failure):
             for sequence in sequences { settle(sequence, .failure(failure)) }
         case .apply(let entries):
@@ -128,6 +143,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     private func apply(_ entries: [Entry]) throws {
         var sinceLastPublication = 0
         var hasConfiguration = false
+        if options.repeatsBeforeTermEnds { reach(outlets.published.status.term) }
         for entry in entries {
             precondition(
                 entry.index == machine.applied.index.next,
@@ -151,6 +167,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
             }
         }
         try publish()
+        reach(machine.applied.term)
         hasHousekeeping = true
         // Consensus needs this information soon only if the configuration has changed. Otherwise it reads it with its
         // next input.
@@ -176,9 +193,40 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
 
     /// Answers a proposal of this node, if someone still waits for it.
     private func settle(_ sequence: UInt64, _ answer: Result<Machine.Result, RequestFailure>) {
-        guard let ticket = pending.removeValue(forKey: sequence) else { return }
-        replies.add(ticket, answer)
+        if let proposal = removePending(sequence) { replies.add(proposal.ticket, answer) }
+    }
+
+    private func removePending(_ sequence: UInt64) -> PendingProposal<Machine>? {
+        guard let proposal = pending.removeValue(forKey: sequence) else { return nil }
         outlets.published.pendingProposals.subtract(1, ordering: .relaxed)
+        return proposal
+    }
+
+    /// The terms of a log never decrease. So a proposal of an earlier term that was not applied by now never will be
+    /// (decision 0035).
+    private func reach(_ term: Term) {
+        guard term > reportedTerm else { return }
+        reportedTerm = term
+        giveBack(submissions.filter { $0.term.map { $0 < term } ?? false })
+        outlets.consensus.post(.termApplied(term))
+    }
+
+    /// Returns unanswered proposals that will never be applied to consensus, which proposes them again.
+    private func giveBack(_ lost: [Submission]) {
+        var groups: [UnsentProposals<Machine>] = []
+        for submission in lost {
+            var commands: [CommandProposal<Machine>] = []
+            for proposal in submission.sequences.compactMap(removePending) {
+                // The machine made its own proposals as the leader. The next leader's machine decides anew.
+                if let payload = proposal.payload, proposal.ticket.sink !== nobody {
+                    commands.append(CommandProposal(payload: payload, ticket: proposal.ticket))
+                } else {
+                    replies.add(proposal.ticket, .failure(.leaderChanging))
+                }
+            }
+            if !commands.isEmpty { groups.append(UnsentProposals(commands: commands, deadline: submission.deadline)) }
+        }
+        if !groups.isEmpty { outlets.consensus.post(.returned(groups)) }
     }
 
     private func applyConfiguration(_ entry: Entry, at place: LogPlace) throws {
@@ -261,6 +309,9 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         guard !isFlushing, let (staged, description, id) = install else { return }
         install = nil
         try machine.install(staged)
+        // The snapshot may contain any of the proposals that wait. Nobody can tell, so they must not be repeated.
+        for place in submissions.indices where !options.repeatsAcrossSnapshots { submissions[place].term = nil }
+        reach(description.term)
         becameDurable(description.index)
         try publish()
         outlets.consensus.post(contentsOf: [.durable(description.index), .installed(id)])
@@ -276,15 +327,15 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
             }
             answers.flush()
         }
-        while let oldest = deadlines.first, now >= oldest.deadline {
-            deadlines.removeFirst()
-            for sequence in oldest.first...oldest.last { settle(sequence, .failure(.timedOut)) }
+        while let oldest = submissions.first, now >= oldest.deadline {
+            submissions.removeFirst()
+            for sequence in oldest.sequences { settle(sequence, .failure(.timedOut)) }
         }
         // Also remove groups whose proposals have all been answered, so that the list stays short.
-        while deadlines.count > 64, let oldest = deadlines.first,
-            !(oldest.first...oldest.last).contains(where: { pending[$0] != nil })
+        while submissions.count > 64, let oldest = submissions.first,
+            !oldest.sequences.contains(where: { pending[$0] != nil })
         {
-            deadlines.removeFirst()
+            submissions.removeFirst()
         }
         replies.flush()
     }
@@ -292,7 +343,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     private func fail(_ failure: NodeFailure) {
         guard self.failure == nil else { return }
         self.failure = failure
-        for sequence in pending.keys.sorted() { replies.add(pending[sequence]!, .failure(.stopped)) }
+        for sequence in pending.keys.sorted() { replies.add(pending[sequence]!.ticket, .failure(.stopped)) }
         pending = [:]
         replies.flush()
         var answers = ReplyBatch<Machine.View>()
@@ -310,7 +361,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         var answers = ReplyBatch<Machine.View>()
         for input in inputs {
             switch input {
-            case .expect(let proposals, _):
+            case .expect(let proposals, _, _):
                 for proposal in proposals { replies.add(proposal.ticket, .failure(.stopped)) }
             case .read(let tickets, _, _): for ticket in tickets { answers.add(ticket, .failure(.stopped)) }
             case .flush(let ticket):

@@ -59,6 +59,10 @@ package enum ConsensusInput<Machine: NodeMachine>: Sendable {
     case durable(LogIndex)
     case snapshotMade(to: NodeID, SnapshotDescription, any SnapshotSource)
     case installed(WriteID)
+    /// These commands will never be applied, so they can be proposed again.
+    case returned([UnsentProposals<Machine>])
+    /// The state has reached this term. The lost commands of all earlier terms were returned.
+    case termApplied(Term)
 
     case failed(NodeFailure)
 }

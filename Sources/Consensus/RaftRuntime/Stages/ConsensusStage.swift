@@ -31,9 +31,11 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     /// could give an index that is too old.
     private var nextReadID: UInt64
     private var pendingReads: [PendingRead] = []
-    /// Proposals that wait for a leader. They were never sent, so sending them later cannot apply them twice.
-    private var parked: [ParkedProposals] = []
-    private var hasFoundLeader = false
+    private var parked = ParkedProposals<Machine>()
+    /// Something has happened after which a leader may accept the parked proposals.
+    private var mayUnpark = false
+    /// The term of the last submitted commands, until the apply stage has returned those that were lost with it.
+    private var unsettledTerm: Term?
     private var transfers = TransferRequests()
     private var staged: [(description: SnapshotDescription, snapshot: Machine.Staged)] = []
 
@@ -65,11 +67,6 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     private var status: NodeStatus
     private var published: NodeStatus
     private var failure: NodeFailure?
-
-    private struct ParkedProposals {
-        var commands: [CommandProposal<Machine>]
-        var deadline: UInt64
-    }
 
     private struct PendingRead {
         var id: ReadID
@@ -123,11 +120,13 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         inputs.removeAll(keepingCapacity: true)
         propose(&commands, now: now)
         swap(&commands, &gathered)
-        read(&reads, now: now)
-        retryReads(now: now)
         transfers.expire(now: now)
         carryOutEffects()
+        // These come after the effects, which may tell of a new leader.
+        retryReads(now: now)
+        read(&reads, now: now)
         unpark(now: now)
+        carryOutEffects()
         handOver(now: now)
         publishStatus()
     }
@@ -148,6 +147,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         let ticks = isCounting ? min(missed, UInt64(options.electionTicks)) : 1
         for _ in 0..<ticks { core.step(.tick, into: &effects) }
         nextTick = due + missed * options.tickNanoseconds
+        // Nobody announces that a leader has given up a transfer and accepts proposals again.
+        mayUnpark = true
     }
 
     private func take(_ input: Input, now: UInt64) {
@@ -200,6 +201,10 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         case .snapshotMade(let node, let description, let source):
             sendSnapshot(to: node, description, source)
         case .installed(let id): installed(id)
+        case .returned(let groups): parked.putBack(groups)
+        case .termApplied(let term):
+            if let unsettled = unsettledTerm, unsettled < term { unsettledTerm = nil }
+            mayUnpark = true
         }
     }
 
@@ -267,6 +272,11 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         guard pendingCount + commands.count <= options.maxPendingRequests else {
             return answer(commands[...], .tooManyRequests, deadline: deadline)
         }
+        // A command must not overtake older ones that are parked, or may yet be returned. Their client may have given
+        // up on them and sent this one to replace them.
+        guard parked.count == 0, unsettledTerm ?? core.currentTerm == core.currentTerm else {
+            return answer(commands[...], .noLeader, deadline: deadline)
+        }
         var proposals: [Proposal] = []
         swap(&proposals, &self.proposals)
         proposals.reserveCapacity(commands.count)
@@ -281,7 +291,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             if let stamp, stamp.isMeant(for: payload) { stamp.stamp(payload: &payload, leading: core.currentTerm) }
             commands[place].payload = payload
             proposals.append(Proposal(payload: payload))
-            pending.append(PendingProposal(sequence: nextSequence, ticket: commands[place].ticket))
+            pending.append(PendingProposal(sequence: nextSequence, ticket: commands[place].ticket, payload: payload))
             nextSequence += 1
         }
         if let (count, refusal) = submit(proposals, pending: pending, deadline: deadline) {
@@ -294,12 +304,10 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     }
 
     private func answer(_ commands: ArraySlice<CommandProposal<Machine>>, _ failure: RequestFailure, deadline: UInt64) {
-        let parkedCount = parked.reduce(0) { $0 + $1.commands.count }
         if failure == .noLeader || failure == .leaderChanging,
-            parkedCount + commands.count <= options.maxPendingRequests
+            parked.count + commands.count <= options.maxPendingRequests
         {
-            parked.append(ParkedProposals(commands: Array(commands), deadline: deadline))
-            return
+            return parked.add(UnsentProposals(commands: Array(commands), deadline: deadline))
         }
         var replies = ReplyBatch<Machine.Result>()
         for command in commands { replies.add(command.ticket, .failure(failure)) }
@@ -308,21 +316,11 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
 
     /// Sends the waiting proposals if there is a leader now. Proposals whose time is over fail.
     private func unpark(now: UInt64) {
-        guard !parked.isEmpty else { return }
-        if hasFoundLeader {
-            let waiting = parked
-            parked = []
-            for var group in waiting { propose(&group.commands, deadline: group.deadline) }
-            hasFoundLeader = false
-            carryOutEffects()
-        }
-        var replies = ReplyBatch<Machine.Result>()
-        parked.removeAll { group in
-            guard now >= group.deadline else { return false }
-            for command in group.commands { replies.add(command.ticket, .failure(.timedOutWithoutLeader)) }
-            return true
-        }
-        replies.flush()
+        defer { mayUnpark = false }
+        guard parked.count > 0 else { return }
+        for group in parked.take(upTo: now) { answer(group.commands[...], .timedOutWithoutLeader, deadline: now) }
+        guard mayUnpark, status.leader != nil else { return }
+        for var group in parked.take() { propose(&group.commands, deadline: group.deadline) }
     }
 
     private func propose(_ change: ConfigurationChange, ticket: Ticket<Machine.Result>, now: UInt64) {
@@ -346,8 +344,16 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         let mark = effects.list.count
         core.step(.propose(proposals), into: &effects)
         var refusal: (refused: Int, reason: RequestFailure)?
-        for effect in effects.list[mark...] {
-            switch effect {
+        var term: Term? = core.currentTerm
+        for place in mark..<effects.list.count {
+            switch effects.list[place] {
+            case .send(var message)
+            where core.currentRole != .leader && outlets.transport.lacks(.proposalTerms, message.to):
+                // A leader of an earlier version may pass proposals on to its successor, so they cannot be repeated.
+                guard case .propose = message.body else { continue }
+                message.term = .zero
+                effects.list[place] = .send(message)
+                term = nil
             case .proposalsRefused(let count, let reason): refusal = (count, RequestFailure(reason))
             case .configurationChangeRefused(_, let reason): refusal = (1, .configurationRefused(reason))
             default: continue
@@ -357,7 +363,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         if !taken.isEmpty {
             outlets.published.pendingProposals.add(taken.count, ordering: .relaxed)
             // The apply stage sees this input before the entries, because they are posted to the same mailbox later.
-            outlets.apply.postQuietly(.expect(taken, deadline: deadline))
+            outlets.apply.postQuietly(.expect(taken, term: term, deadline: deadline))
+            unsettledTerm = unsettledTerm ?? term
         }
         return refusal
     }
@@ -471,9 +478,10 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             }
         case .forwardAnswered(let answer): answered(answer)
         case .roleChanged(let summary):
-            if let leader = summary.leader, leader != status.leader {
-                status.leaderChanges += 1
-                hasFoundLeader = true
+            if let leader = summary.leader {
+                if leader != status.leader { status.leaderChanges += 1 }
+                mayUnpark = true
+                for place in pendingReads.indices { pendingReads[place].retryAt = 0 }
             }
             status.role = summary.role
             status.term = summary.term
@@ -700,8 +708,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         for read in pendingReads { for ticket in read.tickets { replies.add(ticket, .failure(.stopped)) } }
         pendingReads = []
         replies.flush()
-        for group in parked { answer(group.commands[...], .stopped, deadline: 0) }
-        parked = []
+        for group in parked.take() { answer(group.commands[...], .stopped, deadline: 0) }
         transfers.stop()
         outlets.failed(failure)
     }
@@ -714,6 +721,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             case .propose(let proposal): results.add(proposal.ticket, .failure(.stopped))
             case .proposeMany(let proposals):
                 for proposal in proposals { results.add(proposal.ticket, .failure(.stopped)) }
+            case .returned(let groups):
+                for proposal in groups.flatMap(\.commands) { results.add(proposal.ticket, .failure(.stopped)) }
             case .changeConfiguration(_, let ticket): results.add(ticket, .failure(.stopped))
             case .transferLeadership(_, let ticket?, _):
                 ticket.sink.deliver([Reply(token: ticket.token, answer: .failure(.stopped))])

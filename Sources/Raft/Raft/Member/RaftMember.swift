@@ -173,7 +173,11 @@ public final class RaftMember<Machine: StateMachine>: Sendable {
         }
         let start = SystemClock().monotonicNanoseconds()
         do throws(RaftError) {
-            let answer = try await ask(command, of: running)
+            let answer = try await proposals.ask { ticket in
+                // Create the payload inside the call, so that it has only one owner. Then the proposal's id can be
+                // written into it without a copy.
+                running.node.propose(CommandProposal(payload: Self.payload(of: command), ticket: ticket))
+            }
             metrics.proposed(nanoseconds: SystemClock().monotonicNanoseconds() - start, succeeded: true)
             switch answer {
             case .response(let response): return response
@@ -186,27 +190,6 @@ public final class RaftMember<Machine: StateMachine>: Sendable {
                 metrics.proposed(nanoseconds: SystemClock().monotonicNanoseconds() - start, succeeded: false)
             }
             throw await explained(error)
-        }
-    }
-
-    /// Proposes the command again while there is no leader.
-    ///
-    /// A leader that is handing over refuses commands from followers. Then it is safe to propose the command to the
-    /// next leader, because nobody has accepted it.
-    private func ask(_ command: [UInt8], of running: Running) async throws(RaftError) -> Adapter.Result {
-        let (timeout, heartbeat) = settings.withLock { ($0.value.requestTimeout, $0.value.heartbeatInterval) }
-        let end = ContinuousClock.Instant.end(of: timeout)
-        while true {
-            do throws(RaftError) {
-                return try await proposals.ask { ticket in
-                    // Create the payload inside the call, so that it has only one owner. Then the proposal's id can be
-                    // written into it without a copy.
-                    running.node.propose(CommandProposal(payload: Self.payload(of: command), ticket: ticket))
-                }
-            } catch {
-                guard error == .noLeader, ContinuousClock.now + heartbeat < end else { throw error }
-                try await pause()
-            }
         }
     }
 
