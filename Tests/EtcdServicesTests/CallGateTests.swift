@@ -11,7 +11,8 @@ import Testing
     private func gate(leader: NodeID?) -> CallGate {
         var status = NodeStatus(id: NodeID(1))
         status.leader = leader
-        return CallGate(learners: LearnerGate(isVoter: { true }, status: { [status] in status }))
+        return CallGate(
+            learners: LearnerGate(isVoter: { true }, status: { [status] in status }), lacksLeader: { leader == nil })
     }
 
     @Test func `who wants a leader is told that there is none`() {

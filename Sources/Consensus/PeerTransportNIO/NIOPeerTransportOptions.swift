@@ -131,8 +131,8 @@ package struct PeerTransportLimits: Hashable, Sendable {
 /// The timeouts and intervals of the transport.
 package struct PeerTransportTimings: Hashable, Sendable {
     /// The shortest and the longest pause after a failed attempt to connect. The pause doubles with each failure. Half
-    /// of it is random.
-    package var shortestBackOff: TimeAmount = .milliseconds(20)
+    /// of it is random. The first pause is part of every failover: the next attempt finds out that a process has ended.
+    package var shortestBackOff: TimeAmount = .milliseconds(2)
     package var longestBackOff: TimeAmount = .seconds(1)
     /// A connection that ended sooner than this counts as a failed attempt.
     package var settledAfter: TimeAmount = .seconds(1)

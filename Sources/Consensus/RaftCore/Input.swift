@@ -51,10 +51,13 @@ public enum Input: Sendable {
     case unreachable(NodeID)
     /// The process of this node has probably ended: nothing listens at its addresses any more.
     ///
-    /// If the node is the leader and a heartbeat is also overdue, this node campaigns without waiting for an election
-    /// timeout. A wrong report does no harm, because voters that hear the leader refuse a pre-vote. Therefore the core
-    /// ignores this input without pre-votes, without ``RaftCore/Options/checkQuorum``, and when reads depend on leases.
+    /// If the node is the leader, this node campaigns at once. Voters that hear the leader refuse the pre-vote, so a
+    /// healthy leader is replaced only if a majority gets a wrong report at the same time. The core ignores this input
+    /// without pre-votes, without ``RaftCore/Options/checkQuorum``, and when reads depend on leases.
     case gone(NodeID)
+    /// This node has started, and can send messages. It campaigns at once, under the same conditions as for
+    /// ``gone(_:)``. Without this input it waits for an election timeout.
+    case started
     /// The snapshot for this node has arrived, or has failed.
     case snapshotFinished(NodeID, succeeded: Bool)
 }

@@ -14,7 +14,6 @@ extension RaftCore {
     /// "A server remains in follower state as long as it receives valid RPCs from a leader or candidate" (§5.2).
     mutating func tickElection(into effects: inout Effects) {
         electionElapsed += 1
-        if isLeaderGone, electionElapsed > options.heartbeatTicks { abandonLeader() }
         let isEarly = earlyCampaignAt.map { now >= $0 } ?? false
         if options.campaignsOnTimeout, mayCampaign, isEarly || electionElapsed >= electionTimeout {
             electionElapsed = 0
@@ -56,7 +55,7 @@ extension RaftCore {
     }
 
     /// By how many election timeouts this node campaigns later than the voters with the highest priority.
-    private var preferredRanks: Int {
+    var preferredRanks: Int {
         guard !options.priorities.isEmpty else { return 0 }
         // This node's log may be too short to win. Without pre-votes, each of its campaigns resets the election timers
         // of the others. If it always campaigned first, the others would never campaign.
@@ -183,6 +182,7 @@ extension RaftCore {
     mutating func onVoteRequest(
         _ request: VoteRequest, isPreVote: Bool, _ message: borrowing Message, into effects: inout Effects
     ) {
+        if isPreVote, outranks(request, message, into: &effects) { return }
         // Learners vote too. A learner may have become a voter without knowing it yet, and its vote may be needed. The
         // candidate knows whom it has to ask.
         let isFree =
@@ -197,7 +197,7 @@ extension RaftCore {
         sendWhenDurable(isPreVote ? .preVoteReply(reply) : .voteReply(reply), to: message.from, term: answerTerm)
         if isGranted, !isPreVote {
             electionElapsed = 0
-            earlyCampaignAt = nil
+            endSearch()
             drawElectionTimeout()
             votedFor = message.from
         }
@@ -260,6 +260,7 @@ extension RaftCore {
     private mutating func becomeLeader(into effects: inout Effects) {
         electionElapsed = 0
         hasCampaignedInVain = false
+        endSearch()
         drawElectionTimeout()
         // "nextIndex: initialized to leader last log index + 1; matchIndex: initialized to 0" (figure 2).
         var leader = LeaderState(
@@ -331,36 +332,5 @@ extension RaftCore {
     mutating func onForgetLeader(into effects: inout Effects) {
         guard options.readMode == .quorum, case .follower(.some) = role else { return }
         role = .follower(leader: nil)
-    }
-
-    /// The process of the leader has ended.
-    ///
-    /// Normally a follower waits for an election timeout, to distinguish a lost leader from a slow one. Here the leader
-    /// is known to be lost, so the follower does not wait. If the report is wrong, the follower still hears the leader.
-    /// Therefore a heartbeat must be overdue too.
-    mutating func onGone(_ node: NodeID) {
-        guard case .follower(let leader?) = role, leader == node else { return }
-        isLeaderGone = mayAbandonLeaders
-    }
-
-    /// Whether this node may campaign early when the leader's process has ended.
-    ///
-    /// If reads depend on leases, the node must keep its promise to wait. And voters must refuse a pre-vote while they
-    /// hear a leader (see ``isWithinLease``). Otherwise a node with a wrong report would depose a healthy leader.
-    private var mayAbandonLeaders: Bool {
-        options.preVote && options.checkQuorum && options.readMode == .quorum
-    }
-
-    /// Forgets the lost leader and schedules an early campaign.
-    ///
-    /// The other nodes learn of the loss at about the same time. They get one tick for it, because a node that still
-    /// knows a leader refuses its vote. After that the time is random, and preferred nodes come first, as after an
-    /// election timeout.
-    private mutating func abandonLeader() {
-        isLeaderGone = false
-        guard mayAbandonLeaders, case .follower(.some) = role else { return }
-        role = .follower(leader: nil)
-        let spread = UInt64(max(2, options.electionTicks / 3))
-        earlyCampaignAt = now + 1 + UInt64(preferredRanks) * spread + random.next() % spread
     }
 }

@@ -107,8 +107,7 @@ extension RaftCore {
     private mutating func follow(_ message: borrowing Message, into effects: inout Effects) -> Bool {
         if !isLeader {
             leaderHeardAt = now
-            isLeaderGone = false
-            earlyCampaignAt = nil
+            endSearch()
             hasCampaignedInVain = false
         }
         switch role {

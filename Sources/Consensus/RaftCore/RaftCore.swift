@@ -54,8 +54,8 @@ public struct RaftCore: Sendable {
     /// The election timeout in ticks, chosen at random. It is in `electionTicks ..< 2 * electionTicks`, later if other
     /// nodes are preferred, and earlier for a candidate's first retry.
     var electionTimeout = 0
-    /// The process of the leader is reported to have ended, and this node has not heard from the leader since.
-    var isLeaderGone = false
+    /// This node has campaigned without waiting for an election timeout, and has found no leader since.
+    var isSearching = false
     /// The tick at which this node campaigns after the loss of its leader. It is separate from ``electionTimeout``,
     /// which stays valid if the leader is heard again.
     var earlyCampaignAt: UInt64?
@@ -124,7 +124,8 @@ public struct RaftCore: Sendable {
         case .forgetLeader: onForgetLeader(into: &effects)
         case .optionsChanged(let new): onOptionsChanged(new)
         case .unreachable(let node): onUnreachable(node)
-        case .gone(let node): onGone(node)
+        case .gone(let node): onGone(node, into: &effects)
+        case .started: onStarted(into: &effects)
         case .snapshotFinished(let node, let succeeded): onSnapshotFinished(node, succeeded: succeeded)
         }
         if handoverAfter != nil { finishHandover(into: &effects) }

@@ -140,8 +140,12 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
             stop()
             throw error
         }
-        // A single voter need not wait for an election timeout.
-        if configuration.voters == [options.id], !configuration.isJoint { consensus.post(.campaign) }
+        // A single voter need not wait for an election timeout, whatever its options are.
+        if configuration.voters == [options.id], !configuration.isJoint {
+            consensus.post(.campaign)
+        } else if options.campaignsAtStart {
+            consensus.post(.started)
+        }
     }
 
     /// The world's monotonic clock, in nanoseconds.

@@ -2,15 +2,16 @@ import EtcdAPI
 import EtcdErrors
 package import HTTP2
 package import NIOCore
-import RaftRuntime
 
 /// Checks every call before its service handles it, in the order of etcd's interceptors: first whether a learner may
 /// answer it, then what the client's metadata require.
 package struct CallGate: Sendable {
     package let learners: LearnerGate
+    private let lacksLeader: @Sendable () -> Bool
 
-    package init(learners: LearnerGate) {
+    package init(learners: LearnerGate, lacksLeader: @escaping @Sendable () -> Bool) {
         self.learners = learners
+        self.lacksLeader = lacksLeader
     }
 
     package func refusal(_ call: GRPCCall, _ path: String, _ message: ByteBuffer?) -> GRPCStatus? {
@@ -22,7 +23,7 @@ package struct CallGate: Sendable {
     /// Checks only the metadata.
     package func refusal(isVersionText: Bool, needsLeader: Bool) -> GRPCStatus? {
         guard isVersionText else { return GRPCStatus(EtcdError.invalidClientAPIVersion) }
-        guard needsLeader, learners.status().leader == nil else { return nil }
+        guard needsLeader, lacksLeader() else { return nil }
         return GRPCStatus(EtcdError.noLeader)
     }
 }

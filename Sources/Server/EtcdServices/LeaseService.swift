@@ -147,7 +147,7 @@ private final class KeepAliveStream: GRPCStreamReceiver, LongCall {
         guard open.count - answered < Self.openMax, call.pendingBytes <= Self.pendingBytesMax else {
             return finish(GRPCStatus(RequestFailure.tooManyRequests))
         }
-        if call.metadata("hasleader") == "true", store.status.leader == nil {
+        if call.metadata("hasleader") == "true", store.lacksLeader {
             return finish(GRPCStatus(RequestFailure.noLeader))
         }
         let number = firstNumber + open.count

@@ -323,7 +323,7 @@ enum ServerFlags {
     private static let features = [
         ignored(
             "initial-election-tick-advance", .member, default: "true", boolean: true,
-            "ticks are never advanced here: a start waits for a leader as long as any election does"),
+            "a member that starts always asks for pre-votes at once"),
         flag(
             "listen-client-http-urls", .member, .urls(\.listenClientHTTPURLs, FlagText.listenURLs), default: "",
             "Ports for HTTP alone, besides the client ports, which serve HTTP all the same: http://address:port, "

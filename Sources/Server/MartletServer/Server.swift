@@ -404,7 +404,9 @@ extension GRPCMethods {
         ElectionService(store: store).register(in: &self)
         // After the last service: whatever it is, a learner answers only what is good for one, and who wants a leader
         // is told that there is none.
-        let callGate = CallGate(learners: LearnerGate(isVoter: { store.isVoter }, status: { store.status }))
+        let callGate = CallGate(
+            learners: LearnerGate(isVoter: { store.isVoter }, status: { store.status }),
+            lacksLeader: { store.lacksLeader })
         gate { callGate.refusal($0, $1, $2) ?? $0.admit(to: store, $1) }
     }
 }

@@ -131,6 +131,15 @@ package final class LocalStore: Sendable {
     // MARK: What anybody may know at any time
 
     package var status: NodeStatus { node.published.status }
+
+    /// Whether a request that does not want to wait for a leader must be refused. An ordinary election takes
+    /// milliseconds, and requests wait for it.
+    package var lacksLeader: Bool {
+        status.leader == nil
+            && !shared.timeouts.isElecting(
+                now: NIODeadline.now().uptimeNanoseconds, voters: node.published.view.configuration.voters)
+    }
+
     package var term: UInt64 { node.published.term.load(ordering: .relaxed) }
     /// Whether this member is a voter: learners, and members that are joining, serve little.
     package var isVoter: Bool { node.published.isFull.load(ordering: .relaxed) }

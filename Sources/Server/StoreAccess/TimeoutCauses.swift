@@ -14,6 +14,8 @@ package final class TimeoutCauses: Sendable {
     private let connectedSince: @Sendable (NodeID) -> UInt64?
     /// When this member last heard of a new leader; 0 if it never did.
     private let leaderSince = Atomic<UInt64>(0)
+    /// When this member lost its leader: 0 if it never had one, the greatest time while it has one.
+    private let leaderUntil = Atomic<UInt64>(0)
 
     /// By how much the end of a request's time may be noticed late: the stages look at it with their ticks.
     private static let latenessNanoseconds: UInt64 = 1_000_000_000
@@ -30,6 +32,14 @@ package final class TimeoutCauses: Sendable {
 
     package func leaderChanged(to leader: NodeID?, at now: UInt64) {
         if leader != nil { leaderSince.store(now, ordering: .relaxed) }
+        leaderUntil.store(leader == nil ? now : .max, ordering: .relaxed)
+    }
+
+    /// Whether a member without a leader will probably have one in a moment: it has only just lost the last one, and is
+    /// connected to a majority.
+    func isElecting(now: UInt64, voters: [NodeID]) -> Bool {
+        leaderUntil.load(ordering: .relaxed) > now - min(now, electionNanoseconds / 4)
+            && voters.count { $0 == own || connectedSince($0) != nil } > voters.count / 2
     }
 
     /// The cause, if it is the time that was up; any other failure as it is.

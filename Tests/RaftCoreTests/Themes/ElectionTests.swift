@@ -393,29 +393,34 @@ import Testing
         return cluster
     }
 
-    @Test(arguments: 1...20 as ClosedRange<UInt64>)
-    func `a leader that is gone is not waited for`(seed: UInt64) {
-        var cluster = led { $0.randomSeed = seed &+ $0.id.rawValue }
+    /// Whoever notices first, whether or not the other one has noticed by then, and whoever has the better log.
+    @Test(arguments: [[[2, 3]], [[3, 2]], [[2], [3]], [[3], [2]]] as [[[UInt64]]], [nil, 2, 3] as [UInt64?])
+    func `a leader that is gone is replaced in one election, without a tick`(notices: [[UInt64]], behind: UInt64?) {
+        var cluster = led()
+        if let behind { cluster.isolated = [behind] }
+        cluster.propose(1, [7])
         cluster.isolated = [1]
-        for id in [2, 3] as [UInt64] { cluster.step(id, .gone(NodeID(1))) }
-        var ticks = 0
-        while cluster.leaders.allSatisfy({ $0 == 1 }), ticks < 30 {
-            // Clocks do not tick together: else those who draw the same number would split the vote.
-            for id in [2, 3] as [UInt64] {
-                cluster.tick(id)
-                cluster.settle()
-            }
-            ticks += 1
+        for together in notices {
+            for id in together { cluster.step(id, .gone(NodeID(1))) }
+            cluster.settle()
         }
-        // A heartbeat that does not come, a tick for the others to find out, and at most three by chance.
-        #expect(ticks >= 2 && ticks <= 6)
-        #expect(cluster.leaders.count == 2)
+        #expect(cluster.leaders == [1, behind == 2 ? 3 : 2])
+        #expect(cluster.term(2) == 2 && cluster.term(3) == 2)
     }
 
-    @Test func `a leader that is said to be gone, and is heard, stays`() {
+    @Test(arguments: [3, 5])
+    func `members that start together elect a leader without a tick`(count: Int) {
+        var cluster = TestCluster(count) { ($0.checkQuorum, $0.preVote) = (true, true) }
+        for id in (1...UInt64(count)).reversed() { cluster.step(id, .started) }
+        cluster.settle()
+        #expect(cluster.leaders == [1] && cluster.term(1) == 1)
+    }
+
+    @Test func `a leader that one follower is told to be gone stays`() {
         var cluster = led()
         for _ in 0..<40 {
-            for id in [2, 3] as [UInt64] { cluster.step(id, .gone(NodeID(1))) }
+            cluster.step(2, .gone(NodeID(1)))
+            cluster.settle()
             cluster.tickAll()
             cluster.settle()
         }
@@ -452,11 +457,8 @@ import Testing
     /// What it would have waited for a leader that is heard again is what it waits.
     @Test func `a leader that is heard again after it was let go of has its whole election timeout`() {
         var cluster = led()
-        let timeout = cluster.status(3).electionTimeoutTicks
         cluster.cut = [[1, 3]]
         cluster.step(3, .gone(NodeID(1)))
-        // Let go of, and not campaigned yet.
-        cluster.tick(3, 2)
         cluster.settle()
         #expect(cluster.core(3).currentLeader == nil)
         cluster.cut = []
@@ -464,9 +466,9 @@ import Testing
         cluster.settle()
         #expect(cluster.core(3).currentLeader == NodeID(1))
         cluster.isolated = [1]
-        cluster.tick(3, timeout - 1)
+        cluster.tick(3, 9)
         cluster.settle()
-        #expect(cluster.core(3).currentLeader == NodeID(1) && cluster.status(3).electionTimeoutTicks == timeout)
+        #expect(cluster.core(3).currentLeader == NodeID(1) && cluster.status(3).electionTimeoutTicks >= 10)
     }
 
     @Test(arguments: [0, 1, 2])

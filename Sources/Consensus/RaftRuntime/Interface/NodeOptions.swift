@@ -9,6 +9,8 @@ package struct NodeOptions: Sendable {
     package var electionTicks = 10
     package var heartbeatTicks = 1
     package var preVote = true
+    /// Whether the node asks for pre-votes when it starts, without waiting for an election timeout.
+    package var campaignsAtStart = true
     /// Whether a leader steps down if it has not heard from a quorum for an election timeout.
     package var checkQuorum = true
     package var readMode = RaftCore.ReadMode.quorum

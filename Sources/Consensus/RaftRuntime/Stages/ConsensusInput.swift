@@ -37,6 +37,7 @@ package enum ConsensusInput<Machine: NodeMachine>: Sendable {
     /// result.
     case transferLeadership(to: NodeID?, Ticket<TransferConclusion>?, timeoutNanoseconds: UInt64)
     case campaign
+    case started
     case optionsChanged(NodeOptions, Ticket<OptionsConclusion>)
     case status(Ticket<RaftCore.Status>)
 

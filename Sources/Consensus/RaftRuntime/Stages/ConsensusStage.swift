@@ -160,6 +160,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         case .transferLeadership(let node, let ticket, let timeout):
             transfer(to: node, ticket, deadline: now + min(timeout, .max - now))
         case .campaign: core.step(.campaign, into: &effects)
+        case .started: core.step(.started, into: &effects)
         case .optionsChanged(let new, let ticket):
             let conclusion = change(to: new, now: now)
             ticket.sink.deliver([Reply(token: ticket.token, answer: .success(conclusion))])

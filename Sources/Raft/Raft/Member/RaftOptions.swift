@@ -77,6 +77,8 @@ public struct RaftOptions: Sendable {
         options.setTimes(
             heartbeatNanoseconds: heartbeatInterval.nanoseconds, electionNanoseconds: electionTimeout.nanoseconds)
         options.preVote = preVote
+        // The caller may choose the first leader, with `standForElection()`.
+        options.campaignsAtStart = false
         options.readMode = readMode == .lease ? .lease : .quorum
         options.refusesQuorumLoss = guardsQuorum
         options.promotesOnlyCaughtUp = promotesOnlyCaughtUp

@@ -86,9 +86,8 @@ public final class TransportInbox: Sendable {
 
     /// Reports that the process of that member has ended, for example because all its addresses refuse connections.
     ///
-    /// If it was the leader and also misses more than one heartbeat, the others elect a new leader without waiting for
-    /// an election timeout. Do not call this for a member that only does not answer. A wrong report does no harm to a
-    /// leader that the others still hear.
+    /// If it was the leader, the others elect a new leader without waiting for an election timeout. Do not call this
+    /// for a member that only does not answer. A wrong report costs an election if a majority gets it together.
     public func gone(_ peer: NodeID) { receiver.gone(peer) }
 
     /// Begins to receive a snapshot; nil if this member does not want it.

@@ -69,7 +69,7 @@ struct KeyOperations: Sendable {
         }
         let client = store.client(on: eventLoop)
         if level == .stale { return done(.success(client.view(as: caller))) }
-        guard status.leader != nil else { return done(.failure(.noLeaderKnown)) }
+        guard !store.lacksLeader else { return done(.failure(.noLeaderKnown)) }
         client.read(as: caller) { done($0.mapError { APIError($0) }) }
     }
 
@@ -230,7 +230,7 @@ struct KeyOperations: Sendable {
         _ done: @escaping Done<Committed>
     ) {
         let status = store.status
-        guard !status.isJoining, status.leader != nil else { return done(.failure(.noLeaderKnown)) }
+        guard !status.isJoining, !store.lacksLeader else { return done(.failure(.noLeaderKnown)) }
         let bytesMax = store.limits.requestBytesMax
         func error(_ error: StoreError) -> APIError {
             error == .refused(.requestTooLarge) ? .tooLarge(bytesMax) : APIError(error)

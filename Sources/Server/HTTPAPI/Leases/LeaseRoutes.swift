@@ -207,7 +207,7 @@ struct LeaseRoutes: Sendable {
         let items = try query(call)
         if let response = try api.redirection(of: call.request, items) { return call.respond(response) }
         let status = api.store.status
-        guard status.leader != nil, !status.isJoining else { throw .noLeaderKnown }
+        guard !api.store.lacksLeader, !status.isJoining else { throw .noLeaderKnown }
         api.store.client(on: call.eventLoop).revoke(id, as: call.caller) { result in
             switch result {
             case .success: call.respond(APICall.null)
