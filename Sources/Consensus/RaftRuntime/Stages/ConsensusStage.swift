@@ -48,6 +48,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     private var durable: LogIndex
     /// See ``NodeOptions/heavyWriteBytes``.
     private var heavyUntil: UInt64 = 0
+    /// For how many ticks this leader's disk has finished no write, although the followers' disks have.
+    private var stalledTicks = 0
 
     /// The write of a snapshot that is being installed. First the state is replaced, then this write goes to the log.
     /// Later writes wait in `heldWrites`.
@@ -149,6 +151,17 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         nextTick = due + missed * options.tickNanoseconds
         // Nobody announces that a leader has given up a transfer and accepts proposals again.
         mayUnpark = true
+        handOverIfDiskHangs()
+    }
+
+    /// A leader whose disk hangs still sends heartbeats, so nobody replaces it. But it applies nothing: no lease
+    /// expires, and it refuses all proposals when too many have piled up.
+    private func handOverIfDiskHangs() {
+        // The core releases a committed entry when it is durable here too.
+        stalledTicks = status.role == .leader && status.commit > commit ? stalledTicks + 1 : 0
+        guard stalledTicks >= 2 * options.electionTicks else { return }
+        stalledTicks = 0
+        core.step(.transferLeadership(to: nil), into: &effects)
     }
 
     private func take(_ input: Input, now: UInt64) {
@@ -184,7 +197,9 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             if !isTaken { staged.removeLast() }
         case .snapshotSent(let node, let succeeded):
             core.step(.snapshotFinished(node, succeeded: succeeded), into: &effects)
-        case .persisted(let id): core.step(.persisted(id), into: &effects)
+        case .persisted(let id):
+            stalledTicks = 0
+            core.step(.persisted(id), into: &effects)
         case .loaded(let message):
             loadingEnded(for: message.to, with: message)
             core.step(.pageSent(to: message.to), into: &effects)
