@@ -1,11 +1,12 @@
 # A thin front for scripts/ and `swift build`: whatever is done here can be done without make.
 .DEFAULT_GOAL := help
-.PHONY: package test-package test-examples bench-library test-clients help up build test test-cluster simulate bench fix verify
+.PHONY: package test-package test-examples bench-library test-clients help up build test test-cluster simulate torture bench fix verify
 
 MEMBERS ?=
 SEED ?= 1
 SEEDS ?= 1000
 BENCH ?=
+TORTURE ?=
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -37,6 +38,9 @@ test-examples: ## the examples of the library, built and tested
 
 simulate: ## whole clusters in virtual time, one a seed (SEED=1 SEEDS=1000)
 	@scripts/simulate --seed $(SEED) --seeds $(SEEDS)
+
+torture: ## what clients see of faults, beside etcd (as root; TORTURE="--rounds 100" for a thousand)
+	@scripts/torture $(TORTURE)
 
 bench: build ## side by side with etcd 3.5.1, about twelve minutes (BENCH=--quick for four)
 	@scripts/setup bench

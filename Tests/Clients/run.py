@@ -11,7 +11,7 @@ MODULES = [
     "moving", "importing", "grpc_google", "http_gateway", "web_sockets", "http_status", "http_api", "http_admin", "services",
     "console", "dev", "starts", "tls", "bad_input", "bad_peers", "bad_directories", "networks", "wrapper",
     "advisories", "bad_credentials", "intruders", "audit", "limits",
-    "differential", "stock_clients",
+    "differential", "stock_clients", "torture.history",
 ]
 
 

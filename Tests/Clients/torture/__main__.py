@@ -1,0 +1,131 @@
+"""Injects faults into real clusters of Martlet and etcd, and prints what their clients saw (Documentation/torture.md)."""
+
+import argparse
+import collections
+import contextlib
+import dataclasses
+import gc
+import itertools
+import random
+import signal
+import statistics
+import sys
+import time
+
+from support.processes import ETCD, MARTLET, scratch
+from torture.clients import Client
+from torture.cluster import FAULTS, Member, network, wait_until_healthy
+from torture.history import violations
+
+
+@dataclasses.dataclass
+class Seen:
+    """What clients that should not notice one kind of fault saw of it. Times are in seconds."""
+
+    errors: collections.Counter = dataclasses.field(default_factory=collections.Counter)
+    slowest: float = 0
+    gaps: list = dataclasses.field(default_factory=list)
+
+    def __str__(self):
+        spared = f"{self.errors.total()} | {self.slowest * 1000:,.0f}" if self.slowest else "- | -"
+        return f"{len(self.gaps)} | {spared} | {statistics.median(self.gaps) * 1000:,.0f} | {max(self.gaps) * 1000:,.0f}"
+
+
+def inject(fault, members, clients, seen):
+    """`clients` has one client for each member, and under None the one that knows all members."""
+    ordered = wait_until_healthy(members)
+    # Each thread may have a call under way.
+    marks = {client: max(0, len(client.calls) - 50) for client in clients.values()}
+    start = time.monotonic()
+    victims = fault.inject(ordered) + ([] if fault.is_planned else [None])
+    wait_until_healthy(members)
+    time.sleep(0.3)
+    end = time.monotonic()
+    calls = {member: client.calls[marks[client] :] for member, client in clients.items()}
+    every = list(itertools.chain(*calls.values()))
+    while any(call.end is None for call in every):
+        time.sleep(0.05)
+    spared = [call for member in calls if member not in victims for call in calls[member] if call.end > start]
+    seen.errors.update(f"{call.method}: {call.error}" for call in spared if call.error)
+    seen.slowest = max([seen.slowest] + [call.end - call.start for call in spared])
+    writes = sorted(call.end for call in every if call.answer and call.value and start < call.end < end)
+    seen.gaps.append(max(later - earlier for earlier, later in itertools.pairwise([start, *writes, end])))
+
+
+def check(members, clients):
+    """Ends the clients. Returns the number of their calls, and what was wrong."""
+    for client in clients:
+        client.finish()
+    leader = wait_until_healthy(members)[0].connection
+    last = leader.call("etcdserverpb.KV/Put", {"key": b"key/last", "value": b"last"})["header"]["revision"]
+    changes = list(itertools.takewhile(lambda change: change[0] < last, leader.watch(1)))
+    calls = [call for client in clients for call in client.calls]
+    wrong = list(violations(calls, changes))
+    time.sleep(2)
+    wrong += ["a watcher saw another history" for client in clients if client.events[:-1] != changes]
+    answers = [member.connection.call("etcdserverpb.Maintenance/HashKV", {"revision": last}) for member in members]
+    if len({answer["hash"] for answer in answers}) > 1:
+        wrong.append("the members' hashes differ")
+    return len(calls), wrong
+
+
+def torture(name, program, hosts, faults):
+    seen = collections.defaultdict(Seen)
+    with contextlib.ExitStack() as stack:
+        directory = scratch(name)
+        members = [stack.enter_context(Member(program, number, hosts, directory)) for number in hosts.numbers]
+        for member in members:
+            member.start()
+        wait_until_healthy(members)
+        clients = {member: Client([member.endpoint]) for member in members}
+        clients[None] = Client([member.endpoint for member in members])
+        for number, fault in enumerate(faults, 1):
+            time.sleep(random.random())
+            inject(fault, members, clients, seen[fault])
+            gap = seen[fault].gaps[-1] * 1000
+            print(f"{name} {number}/{len(faults)}: {fault.name}: no write for {gap:.0f} ms", file=sys.stderr)
+        return seen, *check(members, clients.values())
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="scripts/torture", description=__doc__)
+    parser.add_argument("--rounds", type=int, default=10, help="how often Martlet gets each fault (10)")
+    parser.add_argument("--etcd-rounds", type=int, default=3, help="how often etcd gets each fault (3)")
+    parser.add_argument("--only", default="", help="only the faults with this text in their names")
+    parser.add_argument("--seed", type=int, default=1, help="chooses the order of the faults (1)")
+    options = parser.parse_args()
+    kinds = [fault for fault in FAULTS if options.only in fault.name]
+    if not kinds or options.rounds < 1:
+        parser.error("nothing to do; the faults are: " + "; ".join(fault.name for fault in FAULTS))
+    # A collection would stop all clients, and look like a pause of the cluster.
+    gc.disable()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+
+    results = {}
+    with network() as hosts:
+        for name, program, rounds in [("Martlet", MARTLET, options.rounds), ("etcd", ETCD, options.etcd_rounds)]:
+            faults = kinds * rounds
+            random.Random(options.seed).shuffle(faults)
+            if faults:
+                results[name] = torture(name, program, hosts, faults)
+
+    print("| fault | server | times | errors | slowest call, ms | gap p50, ms | gap worst, ms |\n|---|---|" + "---:|" * 5)
+    for fault, (name, (seen, _, _)) in itertools.product(kinds, results.items()):
+        print(f"| {fault.name if name == 'Martlet' else ''} | {name} | {seen[fault]} |")
+    print()
+    for name, (seen, calls, wrong) in results.items():
+        faults = sum(len(each.gaps) for each in seen.values())
+        print(f"- {name}: {faults:,} faults, {calls:,} calls, {len(wrong)} lost writes or wrong answers.")
+
+    seen, _, failures = results["Martlet"]
+    for fault in kinds:
+        failures += [f"{fault.name}: {count} times {error}" for error, count in seen[fault].errors.items()]
+        gaps = seen[fault].gaps
+        if fault.gaps and (statistics.median(gaps) > fault.gaps[0] or max(gaps) > fault.gaps[1]):
+            failures.append(f"{fault.name}: the gaps are longer than {fault.gaps[0]} s (p50) or {fault.gaps[1]} s")
+    for failure in failures[:20]:
+        print(f"FAILED: {failure}")
+    sys.exit(1 if failures else 0)
+
+
+main()
