@@ -87,7 +87,7 @@ import Testing
         _ = try member.apply(put("a"))
         try member.flushAll()
         let today = try #require(member.state.storeForTest.value(.meta, StateRow.rowKey))
-        #expect(today.count == 69 && today[0] == 3)
+        #expect(today.count == 69 && today[0] == 4)
         var row: [UInt8] = [2] + today[1..<49]
         let sum = row.withUnsafeBytes { CRC32C.checksum($0) }
         withUnsafeBytes(of: sum.littleEndian) { row += $0 }

@@ -83,7 +83,8 @@ import Testing
 
     private mutating func apply(_ kind: UInt8, _ record: [UInt8], judgedBy revision: UInt64) throws -> ReplicaResult? {
         let judgement = (0..<8).map { UInt8(truncatingIfNeeded: revision >> (8 * $0)) }
-        return try model.apply([kind | 0x80] + record + judgement, term: 1)
+        let author = bytes("anna") + [4]
+        return try model.apply([kind | 0x80] + record + author + judgement, term: 1)
     }
 
     @Test mutating func `a command that was judged by other users and roles has no effect`() throws {

@@ -50,6 +50,7 @@ extension State {
         while more {
             let change = try unsafe RevisionRow.change(changes.key)
             let content = try unsafe RevisionRow.content(changes.value)
+            _ = try unsafe RevisionRow.author(changes.value)
             unsafe revisions.add(content.kind, change.revision.rawValue, change.number, content.key)
             more = changes.next()
         }

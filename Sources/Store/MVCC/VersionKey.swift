@@ -165,6 +165,7 @@ enum RevisionRow {
 
     static func author(_ value: UnsafeRawBufferPointer) throws(StateError) -> Author {
         let key = try unsafe content(value).key
+        if value.count == 1 + key.count { return .nobody }
         return try unsafe Author(decoding: Array(value.dropFirst().dropLast(key.count)))
     }
 
