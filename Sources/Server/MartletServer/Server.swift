@@ -55,7 +55,9 @@ package final class Server: Sendable {
 
     /// How long open calls may go on after the server was asked to stop.
     private static let drainTime = TimeAmount.seconds(5)
-    /// The same after it was removed from the cluster, which will not answer it any more.
+    /// How long watches and waiting calls go on. A free lock is taken in this time, and clients learn to go elsewhere.
+    private static let noticeTime = TimeAmount.milliseconds(100)
+    /// The drain time after it was removed from the cluster, which will not answer it any more.
     private static let removalTime = TimeAmount.milliseconds(1_500)
     /// How much of it is for telling those who still wait that the server stops.
     private static let refusalTime = TimeAmount.milliseconds(500)
@@ -335,11 +337,12 @@ package final class Server: Sendable {
         autopilot.stop()
         compactor?.stop()
         discovery.stop()
-        store.endLongCalls()
         readiness.giveUp()
         func waitForClients(until limit: NIODeadline) {
             while clientPorts.connectionCount > 0, NIODeadline.now() < limit { Thread.sleep(forTimeInterval: 0.01) }
         }
+        waitForClients(until: min(deadline, .now() + Self.noticeTime))
+        store.endLongCalls()
         waitForClients(until: deadline - Self.refusalTime)
         store.refuseWaiting()
         waitForClients(until: deadline)
