@@ -16,7 +16,7 @@ up: ## install what is missing, build, run a cluster in this terminal (MEMBERS=1
 
 build: ## the release build of the server, .build/release/martlet
 	@scripts/setup build
-	swift build -c release --product martlet
+	scripts/swiftpm build -c release --product martlet
 
 package: ## a Debian package, a tarball and a container image, in .build/install
 	@scripts/package
