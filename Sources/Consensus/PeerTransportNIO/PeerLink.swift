@@ -53,7 +53,7 @@ final class PeerLink: PeerConnectionOwner, @unchecked Sendable {
     /// The number of attempts in a row that the other machine refused.
     private var refusals = 0
     private var loggedReasons: Set<String> = []
-    /// When the connection was lost. It has a meaning only while there is no connection.
+    /// When the link was last left without any connection.
     private var lostAt = NIODeadline.now()
     private var stopPromise: EventLoopPromise<Void>?
     private var isInDrain = false
@@ -215,7 +215,14 @@ final class PeerLink: PeerConnectionOwner, @unchecked Sendable {
             $0.isConnected = false
             $0.connectedSince = nil
         }
-        if let other { take(other) } else if wasUp { lostAt = .now() }
+        if let other {
+            take(other)
+        } else if wasUp {
+            // A member that was away for long may have come back, become the leader and died. The long pauses from its
+            // absence must not delay the attempts that find this out.
+            if .now() - lostAt > timings.settledAfter { failures = 0 }
+            lostAt = .now()
+        }
         return wasUp || lost > 0 && outbox.withLock { $0.claimReport(interval: timings.unreachableInterval) }
     }
 

@@ -149,6 +149,7 @@ extension RaftCore {
             enter(term.next)
             votedFor = options.id
             role = .candidate(Votes())
+            isSearching = false
             campaignTerm = term
             effects.emit(.trace(.becameCandidate(term)))
         }

@@ -32,26 +32,27 @@ extension RaftCore {
 
     /// Decides between two nodes that ask for pre-votes together, so that they do not split the vote.
     ///
-    /// The better log goes first, and of equal logs the lower id. The id counts only until the second campaign, because
-    /// the node with the lower id may be unable to reach a majority.
+    /// The better log goes first, and of equal logs the lower id. Nobody gives way after the time of the second
+    /// campaign, because the better node may be unable to reach a majority.
     /// - Returns: true if this node goes first, and the request gets no answer.
     mutating func outranks(_ request: VoteRequest, _ message: borrowing Message, into effects: inout Effects) -> Bool {
         let rival = message.from
         guard message.term == term.next else { return false }
         guard isSearching, mayCampaign, configuration.isVoter(rival) else { return false }
         let own = VoteRequest(lastIndex: trail.lastIndex, lastTerm: trail.lastTerm, isTransfer: false)
+        let isFirstCampaign = now < earlyCampaignAt ?? 0
         let goesFirst =
             own == request
-            ? options.id < rival && now < earlyCampaignAt ?? 0
+            ? options.id < rival && isFirstCampaign
             : !trail.isUpToDate(index: request.lastIndex, term: request.lastTerm)
-        guard case .preCandidate = role else { return goesFirst }
+        guard case .preCandidate = role else { return goesFirst && isFirstCampaign }
         if goesFirst {
             // The rival may have missed the first request: it was not running, or still believed in the leader.
             effects.emit(.send(Message(from: options.id, to: rival, term: term.next, body: .preVote(own))))
-        } else {
+        } else if isFirstCampaign {
             role = .follower(leader: nil)
             drawElectionTimeout()
         }
-        return goesFirst
+        return goesFirst && isFirstCampaign
     }
 }

@@ -54,7 +54,7 @@ public struct RaftCore: Sendable {
     /// The election timeout in ticks, chosen at random. It is in `electionTicks ..< 2 * electionTicks`, later if other
     /// nodes are preferred, and earlier for a candidate's first retry.
     var electionTimeout = 0
-    /// This node has campaigned without waiting for an election timeout, and has found no leader since.
+    /// This node has campaigned without waiting for an election timeout, and has seen no election or leader since.
     var isSearching = false
     /// The tick at which this node campaigns after the loss of its leader. It is separate from ``electionTimeout``,
     /// which stays valid if the leader is heard again.

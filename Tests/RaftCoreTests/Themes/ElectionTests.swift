@@ -416,6 +416,24 @@ import Testing
         #expect(cluster.leaders == [1] && cluster.term(1) == 1)
     }
 
+    /// Member 2 has the best log and reaches only member 3. Its requests arrive there before the grants of 4 and 5.
+    @Test func `a better log that reaches no majority holds up only the first campaign`() {
+        var cluster = TestCluster(5) { ($0.checkQuorum, $0.preVote, $0.electionTicks) = (true, true, 10) }
+        cluster.campaign(1)
+        for behind in [[4, 5], [3, 4, 5]] as [Set<UInt64>] {
+            cluster.isolated = behind
+            cluster.propose(1, [7])
+        }
+        cluster.isolated = [1]
+        cluster.cut = [[2, 4], [4, 2], [2, 5], [5, 2]]
+        for id in [2, 3, 4, 5] as [UInt64] { cluster.step(id, .gone(NodeID(1))) }
+        cluster.settle()
+        #expect(cluster.leaders == [1])
+        cluster.tick(3, 4)
+        cluster.settle()
+        #expect(cluster.leaders == [1, 3])
+    }
+
     @Test func `a leader that one follower is told to be gone stays`() {
         var cluster = led()
         for _ in 0..<40 {

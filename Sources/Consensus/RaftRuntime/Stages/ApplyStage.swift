@@ -309,8 +309,10 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         guard !isFlushing, let (staged, description, id) = install else { return }
         install = nil
         try machine.install(staged)
-        // The snapshot may contain any of the proposals that wait. Nobody can tell, so they must not be repeated.
-        for place in submissions.indices where !options.repeatsAcrossSnapshots { submissions[place].term = nil }
+        // The snapshot may contain proposals of its term and earlier ones. Nobody can tell, so they are not repeated.
+        for place in submissions.indices where !options.repeatsAcrossSnapshots {
+            if let term = submissions[place].term, term <= description.term { submissions[place].term = nil }
+        }
         reach(description.term)
         becameDurable(description.index)
         try publish()
