@@ -261,6 +261,7 @@ class Console(unittest.TestCase):
         self.page.wait("document.querySelectorAll('#events li').length === 4")
 
     def test_search_by_prefix_and_pages(self):
+        self.put("other", "so that the list of all keys has another count")
         for number in range(60):
             body = {"key": b64(f"many/{number:03}"), "value": b64("x")}
             self.members[0].http("/v3/kv/put", "POST", json.dumps(body))
@@ -269,8 +270,8 @@ class Console(unittest.TestCase):
         self.page.wait("document.activeElement.id === 'prefix'")
         self.page.type("#prefix", "many/")
         self.page.press("Enter", windowsVirtualKeyCode=13, text="\r")
-        self.page.wait("document.querySelectorAll('#rows button').length === 50")
-        self.assertEqual(self.page.text("#count"), "50 of 60")
+        self.page.wait("document.getElementById('count').innerText === '50 of 60'")
+        self.assertEqual(len(self.rows()), 50)
         self.page.click("#more")
         self.page.wait("document.querySelectorAll('#rows button').length === 60")
         self.assertEqual(self.rows(), [f"many/{number:03}" for number in range(60)])

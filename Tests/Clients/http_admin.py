@@ -317,7 +317,7 @@ class BadInput(unittest.TestCase):
         directory = scratch("admin-refused")
         for name, asked, words in (
             ("m2", self.leader, "--replace m2"),
-            ("n9", self.other, "that is another cluster"),
+            ("n9", self.other, "a cluster with another token"),
         ):
             joiner = Joiner(name, directory, [asked])
             extra = ["--initial-cluster-token=client-tests"] if name == "m2" else ["--initial-cluster-token=wrong"]

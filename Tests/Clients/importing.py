@@ -405,6 +405,20 @@ class Peculiar(Importing):
             etcd.kill()
             member.kill()
 
+    def test_an_etcd_with_users(self):
+        directory = scratch("import-users")
+        etcd, member = Member(ETCD, "etcd", directory).start(), Member(MARTLET, "copy", directory)
+        self.addCleanup(etcd.kill)
+        self.addCleanup(member.kill)
+        root = "--user=root:secret"
+        for command in ["user add root:secret", "role add root", "user grant-role root root", "auth enable"]:
+            run(self, *command.split(), "--endpoints", etcd.endpoint)
+        self.copy(etcd.endpoint, member, root)
+        run(self, "put", "after", "1", root, "--endpoints", etcd.endpoint)
+        run(self, "import", "--from", etcd.endpoint, "--to", member.endpoint, "--switch", root)
+        self.assertEqual(run(self, "get", "after", root, "--endpoints", member.endpoint), "after\n1\n")
+        self.assertIn("user name is empty", run(self, "get", "after", "--endpoints", member.endpoint, fails=True))
+
     def test_into_an_etcd(self):
         """The way back: with etcd's own restore, which leaves revisions as they are."""
         directory = scratch("import-back")
@@ -462,9 +476,6 @@ class Refusals(Importing):
         self.refused("no copy of the source", "--to", self.member.endpoint)
         self.refused("no copy of the source", "--to", self.member.endpoint, "--bump-revision=0")
         self.refused("the same endpoints", "--to", self.etcd.endpoint, "--bump-revision=0")
-
-    def test_what_is_not_there_yet(self):
-        self.refused("not available yet", "--to", self.member.endpoint, "--user", "root:x")
 
     def test_flags(self):
         self.refused("--data-dir", )
