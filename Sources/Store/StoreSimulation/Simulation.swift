@@ -1,6 +1,7 @@
 import MVCC
 import Platform
 import RaftCore
+import RaftRuntime
 package import RaftSimulation
 import Replica
 
