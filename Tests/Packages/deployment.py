@@ -182,17 +182,31 @@ class Members(unittest.TestCase):
             restore = re.search(r"martlet (snapshot restore .*)", manifest)[1].replace("/var/lib/", folder + "/")
             run(os.environ["MARTLET"], *restore.split())
             words = [word.replace("=/var/lib/", f"={folder}/") for word in container["args"]]
+            words = [word.replace("/etc/kubernetes/pki/etcd", folder) for word in words]
+            client = self.make_certificates(folder)
             process = subprocess.Popen([os.environ["MARTLET"], "serve", *words], stderr=subprocess.DEVNULL)
             try:
                 for probe in ["startupProbe", "livenessProbe", "readinessProbe"]:
                     request = container[probe]["httpGet"]
                     port = {port["name"]: port["containerPort"] for port in container["ports"]}[request["port"]]
                     self.wait(f"http://{request['host']}:{port}{request['path']}")
-                self.assertEqual(run(os.environ["MARTLET"], "get", "from", "--print-value-only"), "etcd\n")
-                run(os.environ["MARTLET"], "put", "a", "b")
+                self.assertEqual(run(os.environ["MARTLET"], "get", "from", "--print-value-only", *client), "etcd\n")
+                run(os.environ["MARTLET"], "put", "a", "b", *client)
             finally:
                 process.terminate()
                 process.wait(30)
+
+    def make_certificates(self, folder):
+        """With the names that kubeadm gives them. Returns the flags of a client."""
+        signed = "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:false"
+        signed += " -addext subjectAltName=DNS:localhost,IP:127.0.0.1"
+        for name in ["ca", "server", "peer", "client"]:
+            command = f"openssl req -x509 -newkey rsa:2048 -noenc -subj /CN={name} -keyout {name}.key -out {name}.crt"
+            run(*command.split(), *([] if name == "ca" else signed.split()), cwd=folder)
+        return [
+            "--endpoints=https://127.0.0.1:2379", f"--cacert={folder}/ca.crt", f"--cert={folder}/client.crt",
+            f"--key={folder}/client.key",
+        ]  # fmt: skip
 
     def wait(self, url):
         deadline = time.monotonic() + 60
