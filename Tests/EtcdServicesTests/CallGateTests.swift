@@ -9,10 +9,8 @@ import Testing
 
 @Suite struct CallGateTests {
     private func gate(leader: NodeID?) -> CallGate {
-        var status = NodeStatus(id: NodeID(1))
-        status.leader = leader
-        return CallGate(
-            learners: LearnerGate(isVoter: { true }, status: { [status] in status }), lacksLeader: { leader == nil })
+        let learners = LearnerGate(isVoter: { true }, status: { NodeStatus(id: NodeID(1)) })
+        return CallGate(learners: learners, lacksLeader: { leader == nil })
     }
 
     @Test func `who wants a leader is told that there is none`() {

@@ -20,6 +20,9 @@ from grafana_foundation_sdk.cog import encoder, plugins
 from grafana_foundation_sdk.models import dashboard
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.append(str(ROOT / "Tests/Clients"))
+from support.certificates import Authority  # noqa: E402
+
 DEPLOYMENT = ROOT / "Deployment"
 PROMTOOL = ROOT / ".tools/promtool"
 ETCD = ROOT / ".tools/etcd-3.5.1/etcd"
@@ -182,8 +185,13 @@ class Members(unittest.TestCase):
             restore = re.search(r"martlet (snapshot restore .*)", manifest)[1].replace("/var/lib/", folder + "/")
             run(os.environ["MARTLET"], *restore.split())
             words = [word.replace("=/var/lib/", f"={folder}/") for word in container["args"]]
-            words = [word.replace("/etc/kubernetes/pki/etcd", folder) for word in words]
-            client = self.make_certificates(folder)
+            authority = Authority(pathlib.Path(folder)).make("server").make("peer").make("client")
+            words = [word.replace("/etc/kubernetes/pki/etcd", folder).replace(".crt", ".pem") for word in words]
+            certificate, key = authority.pair("client")
+            client = [
+                "--endpoints=https://127.0.0.1:2379", f"--cacert={authority.file('ca.pem')}", f"--cert={certificate}",
+                f"--key={key}",
+            ]  # fmt: skip
             process = subprocess.Popen([os.environ["MARTLET"], "serve", *words], stderr=subprocess.DEVNULL)
             try:
                 for probe in ["startupProbe", "livenessProbe", "readinessProbe"]:
@@ -195,18 +203,6 @@ class Members(unittest.TestCase):
             finally:
                 process.terminate()
                 process.wait(30)
-
-    def make_certificates(self, folder):
-        """With the names that kubeadm gives them. Returns the flags of a client."""
-        signed = "-CA ca.crt -CAkey ca.key -addext basicConstraints=CA:false"
-        signed += " -addext subjectAltName=DNS:localhost,IP:127.0.0.1"
-        for name in ["ca", "server", "peer", "client"]:
-            command = f"openssl req -x509 -newkey rsa:2048 -noenc -subj /CN={name} -keyout {name}.key -out {name}.crt"
-            run(*command.split(), *([] if name == "ca" else signed.split()), cwd=folder)
-        return [
-            "--endpoints=https://127.0.0.1:2379", f"--cacert={folder}/ca.crt", f"--cert={folder}/client.crt",
-            f"--key={folder}/client.key",
-        ]  # fmt: skip
 
     def wait(self, url):
         deadline = time.monotonic() + 60

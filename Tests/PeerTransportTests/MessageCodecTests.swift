@@ -92,7 +92,7 @@ import Testing
         }
         for _ in 0..<20_000 {
             var bytes = samples.bytes(upTo: 64)
-            if !bytes.isEmpty { bytes[0] = UInt8(samples.random.below(17)) }
+            if !bytes.isEmpty { bytes[0] = UInt8(samples.random.below(18)) }
             if let message = try? decode(bytes) {
                 decoded += 1
                 #expect(try! decode(encode(message)) == message)

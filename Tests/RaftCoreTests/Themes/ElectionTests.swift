@@ -484,9 +484,11 @@ import Testing
         cluster.settle()
         #expect(cluster.core(3).currentLeader == NodeID(1))
         cluster.isolated = [1]
-        cluster.tick(3, 9)
+        let timeout = cluster.status(3).electionTimeoutTicks
+        #expect(timeout >= 10)
+        cluster.tick(3, timeout - 1)
         cluster.settle()
-        #expect(cluster.core(3).currentLeader == NodeID(1) && cluster.status(3).electionTimeoutTicks >= 10)
+        #expect(cluster.core(3).currentLeader == NodeID(1) && cluster.status(3).electionTimeoutTicks == timeout)
     }
 
     @Test(arguments: [0, 1, 2])
