@@ -39,7 +39,7 @@ test-examples: ## the examples of the library, built and tested
 simulate: ## whole clusters in virtual time, one a seed (SEED=1 SEEDS=1000)
 	@scripts/simulate --seed $(SEED) --seeds $(SEEDS)
 
-torture: ## what clients see of faults, beside etcd (as root; TORTURE="--rounds 100" for a thousand)
+torture: ## what clients see of faults, beside etcd (as root; a thousand, or TORTURE="--rounds 5")
 	@scripts/torture $(TORTURE)
 
 bench: build ## side by side with etcd 3.5.1, about twelve minutes (BENCH=--quick for four)

@@ -70,8 +70,8 @@ let rooms = [
     "Client": ["CResolver", "MartletClient"],
     "Programs": ["martlet", "martlet-simulate"],
     "System": [
-        "ByteCodec", "CByteCodec", "CCrypt", "CCrypto", "Certificates", "Digests", "Platform", "PlatformPOSIX",
-        "PlatformSimulation",
+        "ByteCodec", "CByteCodec", "CCrypt", "CCrypto", "CProcess", "Certificates", "Digests", "Platform",
+        "PlatformPOSIX", "PlatformSimulation",
     ],
 ]
 
@@ -117,12 +117,13 @@ let package = Package(
         .target(name: "MVCC", dependencies: ["StorageEngine", "ByteCodec"], swiftSettings: settings),
 
         // The seams' real sides.
+        .target(name: "CProcess"),
         .target(name: "PlatformPOSIX", dependencies: ["Platform"], swiftSettings: settings),
         .target(name: "PlatformSimulation", dependencies: ["Platform"], swiftSettings: settings),
         .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
-        .target(name: "LMDBEngine", dependencies: ["StorageEngine", "CLMDB"], swiftSettings: strict),
+        .target(name: "LMDBEngine", dependencies: ["StorageEngine", "CLMDB", "CProcess"], swiftSettings: strict),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
-        .target(name: "RocksDBEngine", dependencies: ["StorageEngine", "CRocksDB"], swiftSettings: strict),
+        .target(name: "RocksDBEngine", dependencies: ["StorageEngine", "CRocksDB", "CProcess"], swiftSettings: strict),
         .target(
             name: "JournalEngine", dependencies: ["StorageEngine", "ByteCodec", "Platform"], swiftSettings: settings),
         .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
@@ -216,7 +217,7 @@ let package = Package(
         .target(
             name: "ServerProcess",
             dependencies: [
-                "Encodings", "MartletConfiguration", "RaftRuntime", "TransportSecurity", logging, nioCore,
+                "CProcess", "Encodings", "MartletConfiguration", "RaftRuntime", "TransportSecurity", logging, nioCore,
             ], swiftSettings: settings),
         .target(
             name: "EtcdErrors",
@@ -281,7 +282,7 @@ let package = Package(
             name: "MartletServer",
             dependencies: [
                 "SocketSupport", "APISupport", "Certificates", "ClusterChanges", "Console", "Digests", "EtcdGateway",
-                "EtcdServices",
+                "ByteCodec", "CProcess", "EtcdServices",
                 "HTTP2", "HTTPAPI", "HTTPServer", "JournalEngine", "LMDBEngine", "MVCC", "MartletConfiguration",
                 "Membership", "Monitoring", "PeerTransport", "PeerTransportNIO", "Platform", "PlatformPOSIX",
                 "RaftCore", "RaftRuntime", "Replica", "RocksDBEngine", "ServerProcess", "ServiceDiscovery",

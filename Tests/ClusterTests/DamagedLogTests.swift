@@ -3,7 +3,7 @@ import MartletClient
 import Testing
 
 extension ClusterTests {
-    @Test func `a torn write at a log's end is cut and said, damage inside of a log stops the member`() async throws {
+    @Test func `a torn write at a log's end is cut and said, damage inside of a log is repaired`() async throws {
         try await withCluster { cluster in
             let last = cluster.members[2]
 
@@ -56,23 +56,9 @@ extension ClusterTests {
         let place = LogFile.headerBytes + (try log.end() - LogFile.headerBytes) / 4
         let byte = try log.byte(at: place)
         try log.overwrite([byte ^ 0x10], at: place)
-        let sentence = try await cluster.expectRefusal(of: member, saying: ["is damaged", "segment 1, offset "])
-        // It names the record that the byte is in.
-        let digits = sentence.components(separatedBy: "offset ").dropFirst().first?.prefix { $0.isNumber } ?? ""
-        let offset = try #require(UInt64(digits))
-        #expect(offset <= place && place < offset + 4096)
-
-        _ = try await cluster.leader()
-        let others = cluster.members.filter { $0 !== member }
-        for other in others {
-            let client = other.client()
-            try await client.put("meanwhile", other.name)
-            await client.shutdown()
-        }
-        // That nothing was changed shows when the byte is what it was.
-        try log.overwrite([byte], at: place)
         try cluster.start(member)
         try await cluster.waitUntilReady()
         _ = try await cluster.waitUntilAgreed()
+        #expect(member.log.contains("segment 1 is damaged at ") && member.log.contains("repaired: "), "\(member.tail)")
     }
 }

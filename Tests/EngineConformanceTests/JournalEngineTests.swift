@@ -96,20 +96,23 @@ struct JournalEngineTests {
         var isFull = false
         do { try engine.commit(tooMuch) } catch { if case .full = error { isFull = true } }
         #expect(isFull)
-        // Whatever is committed now would come behind something unknown.
-        #expect(throws: EngineError.self) { try engine.commit([.delete(.meta, key: [1])]) }
-        disk.endProcess()
-        #expect(try Self.rows(Self.open(disk)) == expected)
+        #expect(try Self.rows(Self.open(disk.fork(seed: 1))) == expected)
+        disk.inject(FaultPlan())
+        try engine.commit(tooMuch)
+        disk.crash()
+        #expect(try Self.rows(Self.open(disk)).count == expected.count + 1)
     }
 
-    @Test func `an fsync that failed is final`() throws {
+    @Test func `a commit after a failed fsync does not come behind unknown bytes`() throws {
         let disk = SimulatedDisk(seed: 4)
         let engine = try Self.open(disk)
         try engine.commit([.put(.meta, key: [1], value: [1])])
         disk.inject(FaultPlan(faults: [FaultPlan.Fault(.synchronize)]))
-        #expect(throws: EngineError.self) { try engine.commit([.put(.meta, key: [2], value: [2])]) }
-        #expect(throws: EngineError.self) { try engine.commit([.put(.meta, key: [3], value: [3])]) }
-        #expect(try engine.snapshot().rows(.meta).count == 1)
+        let long = [UInt8](repeating: 2, count: 2_000)
+        #expect(throws: EngineError.self) { try engine.commit([.put(.meta, key: [2], value: long)]) }
+        try engine.commit([.put(.meta, key: [3], value: [3])])
+        disk.crash()
+        #expect(try Self.open(disk).snapshot().rows(.meta).map(\.key) == [[1], [3]])
     }
 
     @Test func `a journal that cannot be written anew goes on`() throws {

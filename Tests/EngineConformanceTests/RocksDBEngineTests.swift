@@ -166,7 +166,8 @@ struct RocksDBEngineTests {
                 _ = try RocksDBEngine(path: directory.path)
                 Issue.record("opened in spite of \(mark)")
             } catch {
-                #expect(isCorrupt(error) && "\(error)".contains(words), "\(error)")
+                // A later format is no damage: nobody may set it aside.
+                #expect(isCorrupt(error) == (words != "format 2") && "\(error)".contains(words), "\(error)")
             }
         }
     }

@@ -30,6 +30,24 @@ import Testing
         return engine
     }
 
+    private func scrub(_ engine: MemoryEngine) throws {
+        let state = try State(store: LayeredStore(engine: engine))
+        var scrub = StateScrub()
+        while try scrub.step(in: state.view, bytes: 1) {}
+    }
+
+    @Test func `the scrubber finds nothing in a state that changes between its steps`() throws {
+        var member = try member()
+        var scrub = StateScrub()
+        var steps = 0
+        while try scrub.step(in: member.state.view, bytes: 3_000) {
+            steps += 1
+            _ = try member.apply(steps % 2 == 0 ? put("b", "7") : delete("b"))
+            if steps % 3 == 0 { try member.flushAll() }
+        }
+        #expect(steps > 5)
+    }
+
     @Test func `no flipped bit in a row of the tables of keys is overlooked when a state is checked`() throws {
         let member = try member()
         try member.reopened().state.check()
@@ -41,6 +59,7 @@ import Testing
                         #expect(throws: StateError.self, "\(table) row \(row) bit \(bit)") {
                             try State(store: LayeredStore(engine: engine)).check()
                         }
+                        #expect(throws: StateError.self) { try scrub(engine) }
                         count += 1
                     }
                     let engine = MemoryEngine(image: member.engine.image)
@@ -50,6 +69,7 @@ import Testing
                     value[bit / 8] ^= 1 << UInt8(bit % 8)
                     try engine.commit([.put(table, key: Array(cursor.key), value: value)])
                     #expect(throws: StateError.self) { try State(store: LayeredStore(engine: engine)).check() }
+                    #expect(throws: StateError.self) { try scrub(engine) }
                     count += 1
                 }
             }

@@ -1,3 +1,4 @@
+import ByteCodec
 import StorageEngine
 import TestSupport
 import Testing
@@ -292,7 +293,8 @@ import Testing
             let engine = try damaged(member, .meta, { $0[bit / 8] ^= 1 << UInt8(bit % 8) }, row: 0)
             #expect(throws: StateError.self) { try Member(engine: engine) }
         }
-        let later = try damaged(member, .meta, { $0[0] = 5 }, row: 0)
+        let row: [UInt8] = [5] + withUnsafeBytes(of: CRC32C.checksum([5]).littleEndian) { Array($0) }
+        let later = try damaged(member, .meta, { $0 = row }, row: 0)
         #expect(throws: StateError.unknownFormat(5)) { try Member(engine: later) }
         let empty = try damaged(member, .meta, { $0 = [] }, row: 0)
         #expect(throws: StateError.self) { try Member(engine: empty) }

@@ -69,11 +69,16 @@ struct MessageSamples {
         case 12: return .readIndexReply(ReadID(rawValue: number()), LogIndex(number()))
         case 13: return .timeoutNow
         case 14: return .transferLeadership(to: NodeID(number()))
+        case 15: return .lossReport(LossReport(id: number(), configuration: Configuration(voters: nodes())))
+        case 16:
+            let basis = [LossAnswer.Basis.committed, .log, .copy][random.below(3)]
+            return .lossAnswer(LossAnswer(id: number(), index: LogIndex(number()), term: Term(number()), basis: basis))
+        case 17: return .receipt(LogIndex(number()))
         default: return .forwardAnswer(answer())
         }
     }
 
-    static let shapes = 16
+    static let shapes = 19
 
     mutating func answer() -> ForwardAnswer {
         switch random.below(4) {

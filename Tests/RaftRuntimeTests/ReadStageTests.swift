@@ -70,18 +70,17 @@ import WriteAheadLog
         }
     }
 
-    @Test func `an entry that is not what was written ends the node`() throws {
+    @Test func `an entry that is not what was written is reported as damage`() throws {
         let filled = try makeLog(entries: 40)
         let place = filled.locations[3]
         let names = try files.list("/log").filter { $0.count >= 16 }
         files.flip("/log/\(names[Int(place.segment) - 1])", at: Int(place.offset) + 1_000)
-        guard case .failed(let failure)? = answer(filled.log.reader, filled.locations[..<10]).first else {
+        guard case .logDamaged? = answer(filled.log.reader, filled.locations[..<10]).first else {
             Issue.record("a damaged entry was loaded")
             return
         }
-        #expect(failure.part == .log)
         // And entries at the places of others.
-        guard case .failed? = answer(filled.log.reader, [filled.locations[9]][...]).first else {
+        guard case .logDamaged? = answer(filled.log.reader, [filled.locations[9]][...]).first else {
             Issue.record("another entry was loaded")
             return
         }

@@ -203,24 +203,27 @@ import Testing
         }
     }
 
-    @Test func `18: a torn last record is dropped, a corrupt one before it is not`() {
-        let reports = play(.powerCutWhileWriting, .rotInLog)
-        #expect(reports.contains { $0.counts.refusals == 1 })
+    @Test func `18: a torn last record is dropped, a corrupt one before it is repaired`() {
+        let reports = play(.powerCutWhileWriting, .rotInLog, .rotInOpenLog)
+        #expect(reports.contains { $0.counts.repairs > 0 })
     }
 
-    @Test func `19: after EIO a member stops; it does not try again and go on`() {
-        let reports = play(.failingSynchronize, .failingWrite, .failingRead)
-        #expect(reports.allSatisfy { $0.counts.stops > 0 })
+    @Test(arguments: [false, true])
+    func `19: after EIO a member stops or writes again; it does not trust a second fsync`(outlasts: Bool) {
+        let reports = play(.failingSynchronize, .failingWrite, .failingRead, .powerCutOfAll) {
+            $0.cluster.node.outlastsDiskFaults = outlasts
+        }
+        #expect(reports.contains { outlasts ? $0.counts.diskFaults > 0 : $0.counts.stops > 0 })
     }
 
-    @Test func `20: without room a member stops, and comes back when there is some`() {
-        let reports = play(.fullDisk)
-        #expect(reports.contains { $0.counts.stops > 0 })
+    @Test func `20: without room a member goes on, and writes when there is some`() {
+        let reports = play(.fullDisk, .fullEngine) { $0.cluster.node.outlastsDiskFaults = true }
+        #expect(reports.allSatisfy { $0.counts.stops == 0 && $0.counts.diskFaults > 0 })
     }
 
-    @Test func `21: a bit that flips in the engine is found at the start`() {
-        let reports = play(.rotInState, seeds: 1...3)
-        #expect(reports.allSatisfy { $0.counts.refusals == 1 })
+    @Test(arguments: [Fault.Kind.rotInState, .oldCopy, .lossBehindLeader])
+    func `21: a flipped bit in the engine, or an old copy, is found and repaired`(kind: Fault.Kind) {
+        #expect(play(kind).contains { $0.counts.repairs > 0 })
     }
 
     @Test func `22: all members lose power at once`() {

@@ -23,6 +23,9 @@ package enum MessageCodec {
         case forwardAnswer = 16
         /// A member of an earlier version would ignore the term of proposals. It cannot read this tag.
         case proposeInTerm = 17
+        case lossReport = 18
+        case lossAnswer = 19
+        case receipt = 20
     }
 
     /// What the rest of a frame may contain. All messages of a frame share one allowance.
@@ -89,6 +92,9 @@ extension MessageCodec {
         case .timeoutNow: return 0
         case .transferLeadership: return 8
         case .forwardAnswer(let answer): return ForwardAnswerCodec.encode(answer).count
+        case .lossReport(let report): return 8 + configurationSize(report.configuration)
+        case .lossAnswer(let answer): return 8 + size(answer.index) + size(answer.term) + 1
+        case .receipt(let index): return size(index)
         }
     }
 
@@ -173,6 +179,15 @@ extension MessageCodec {
         case .timeoutNow: break
         case .transferLeadership(let target): writer.write(target.rawValue)
         case .forwardAnswer(let answer): writer.write(ForwardAnswerCodec.encode(answer))
+        case .lossReport(let report):
+            writer.write(report.id)
+            encode(report.configuration, into: &writer)
+        case .lossAnswer(let answer):
+            writer.write(answer.id)
+            writer.writeVarint(answer.index.rawValue)
+            writer.writeVarint(answer.term.rawValue)
+            writer.write(answer.basis.rawValue)
+        case .receipt(let index): writer.writeVarint(index.rawValue)
         }
     }
 
@@ -193,6 +208,9 @@ extension MessageCodec {
         case .timeoutNow: .timeoutNow
         case .transferLeadership: .transferLeadership
         case .forwardAnswer: .forwardAnswer
+        case .lossReport: .lossReport
+        case .lossAnswer: .lossAnswer
+        case .receipt: .receipt
         }
     }
 
@@ -285,6 +303,16 @@ extension MessageCodec {
         case .timeoutNow: return .timeoutNow
         case .transferLeadership: return .transferLeadership(to: NodeID(try reader.readUInt64()))
         case .forwardAnswer: return .forwardAnswer(try ForwardAnswerCodec.decode(&reader, allowance: &allowance))
+        case .lossReport:
+            let id = try reader.readUInt64()
+            let configuration = try decodeConfiguration(&reader, allowance: &allowance)
+            return .lossReport(LossReport(id: id, configuration: configuration))
+        case .lossAnswer:
+            let (id, index, term) = try (reader.readUInt64(), decodeIndex(&reader), Term(reader.readVarint()))
+            let byte = try reader.readByte()
+            guard let basis = LossAnswer.Basis(rawValue: byte) else { throw .invalid("an answer on basis \(byte)") }
+            return .lossAnswer(LossAnswer(id: id, index: index, term: term, basis: basis))
+        case .receipt: return .receipt(try decodeIndex(&reader))
         }
     }
 

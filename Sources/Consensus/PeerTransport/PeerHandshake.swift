@@ -18,6 +18,8 @@ package struct PeerFeatures: OptionSet, Hashable, Sendable {
     package static let bothWays = PeerFeatures(rawValue: 1 << 3)
     /// Forwarded proposals name a term, and only the leader of that term accepts them.
     package static let proposalTerms = PeerFeatures(rawValue: 1 << 4)
+    /// Members report lost entries, and entries that they have in memory only.
+    package static let repairs = PeerFeatures(rawValue: 1 << 5)
 }
 
 /// What a connection is used for.

@@ -21,7 +21,7 @@ package struct NIOPeerTransportOptions: Sendable {
     /// The protocol versions to offer. Tests set it to simulate members of different versions.
     package var versions = PeerFrame.versions
     package var features: PeerFeatures = [
-        .forwardAnswers, .resumableSnapshots, .compressedSnapshots, .bothWays, .proposalTerms,
+        .forwardAnswers, .resumableSnapshots, .compressedSnapshots, .bothWays, .proposalTerms, .repairs,
     ]
     /// Whether a member may connect that is not in the list of ``PeerTransport/setPeers(_:)``. Called on event loops,
     /// so it must not block.

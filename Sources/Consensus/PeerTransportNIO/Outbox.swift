@@ -51,8 +51,12 @@ struct Outbox {
         let size = MessageCodec.encodedSize(of: message)
         let entries = MessageCodec.entryCount(of: message)
         guard size < wire.frameBytes, entries <= wire.entriesPerFrame else { return .unsendable }
-        if case .installSnapshot = message.body { return .unsendable }
-        if case .forwardAnswer = message.body, !features.contains(.forwardAnswers) { return .unwanted }
+        switch message.body {
+        case .installSnapshot: return .unsendable
+        case .forwardAnswer: guard features.contains(.forwardAnswers) else { return .unwanted }
+        case .lossReport, .lossAnswer, .receipt: guard features.contains(.repairs) else { return .unwanted }
+        default: break
+        }
         let bytesLimit = isUp ? limits.queueBytes : limits.disconnectedQueueBytes
         let messagesLimit = isUp ? limits.queueMessages : limits.disconnectedQueueMessages
         guard messages < messagesLimit, bytes + size <= bytesLimit else { return .full }

@@ -231,6 +231,8 @@ final class PeerLink: PeerConnectionOwner, @unchecked Sendable {
         if case .stopped = phase { return }
         let way = Way(connection: connection, features: features)
         theirs = way
+        // The member's process is back. If it ends again, the pauses from its absence must not delay the news.
+        if refusals > 0 { failures = 0 }
         if self.way == nil { take(way) }
     }
 
@@ -290,6 +292,7 @@ final class PeerLink: PeerConnectionOwner, @unchecked Sendable {
         }
         switch result {
         case .success(let channel):
+            if refusals > 0 { failures = 0 }
             refusals = 0
             let connection = PeerConnection(
                 to: node, for: .messages, owner: self, eventLoop: eventLoop, options: context.options)

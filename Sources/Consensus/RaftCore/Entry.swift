@@ -54,10 +54,14 @@ public struct HardState: Hashable, Sendable {
     /// The commit index, so that a restarted node knows what it may apply at once. It may be too low. ``RaftCore`` then
     /// derives the rest from the log.
     public var commit: LogIndex
+    /// A caller that finds its disk damaged sets this in ``RaftCore/Restored``, and stores it before the node starts.
+    /// ``RaftCore/Options/randomSeed`` must then differ from that of all earlier starts.
+    public var loss: Loss?
 
-    public init(term: Term = .zero, votedFor: NodeID? = nil, commit: LogIndex = .zero) {
+    public init(term: Term = .zero, votedFor: NodeID? = nil, commit: LogIndex = .zero, loss: Loss? = nil) {
         self.term = term
         self.votedFor = votedFor
         self.commit = commit
+        self.loss = loss
     }
 }

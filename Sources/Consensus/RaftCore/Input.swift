@@ -58,6 +58,11 @@ public enum Input: Sendable {
     /// This node has started, and can send messages. It campaigns at once, under the same conditions as for
     /// ``gone(_:)``. Without this input it waits for an election timeout.
     case started
+    /// Whether the disk refuses writes. The caller keeps these writes, and repeats them until they are durable.
+    ///
+    /// Meanwhile the node does not campaign. It goes on receiving entries, and releases those that others have
+    /// committed. The caller's state must not become durable beyond ``RaftCore/stableIndex``.
+    case diskFails(Bool)
     /// The snapshot for this node has arrived, or has failed.
     case snapshotFinished(NodeID, succeeded: Bool)
 }

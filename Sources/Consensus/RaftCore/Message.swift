@@ -43,6 +43,11 @@ public struct Message: Hashable, Sendable {
         /// The answer to a request that the receiver forwarded. The caller creates it from an
         /// ``Effect/forwardRefused(_:from:)``.
         case forwardAnswer(ForwardAnswer)
+        case lossReport(LossReport)
+        case lossAnswer(LossAnswer)
+        /// A follower whose disk fails has the entries up to this index in memory. The leader may send more. This is no
+        /// acknowledgement, and commits nothing.
+        case receipt(LogIndex)
     }
 }
 

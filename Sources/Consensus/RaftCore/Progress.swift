@@ -16,6 +16,11 @@ struct Progress: Sendable {
     var isLearner: Bool
     /// The last entry that is known to be durable on the member and the same as the leader's.
     var match: LogIndex = .zero
+    /// The last entry that the member had in memory while its disk failed.
+    var received: LogIndex = .zero
+    /// The member's last report of a loss, and the entry that was appended for it.
+    var lossID: UInt64?
+    var barrier: LogIndex = .zero
     /// The next entry to send.
     var next: LogIndex
     var state: ReplicationState = .probe
@@ -63,7 +68,7 @@ struct Progress: Sendable {
     mutating func becomeProbe() {
         // After a snapshot, continue with the entries after it. No answer has confirmed its arrival yet, so `match`
         // does not change.
-        let resumed = state == .snapshot ? max(match.next, pendingSnapshot.next) : match.next
+        let resumed = max(match, state == .snapshot ? pendingSnapshot : received).next
         reset(to: .probe)
         next = resumed
         sentCommit = min(sentCommit, next.previous)
@@ -109,9 +114,33 @@ struct Progress: Sendable {
         return true
     }
 
+    mutating func noteReceipt(_ index: LogIndex) {
+        switch state {
+        case .probe:
+            becomeReplicate()
+            next = max(next, index.next)
+        case .replicate:
+            inflights.free(through: index)
+            isFlowPaused = inflights.isFull
+            next = max(next, index.next)
+        case .snapshot: break
+        }
+        received = index
+    }
+
+    /// The member has lost entries that it has acknowledged.
+    mutating func forgetMatch(probingAt index: LogIndex) {
+        (match, received, sentCommit) = (.zero, .zero, .zero)
+        guard state != .snapshot else { return }
+        reset(to: .probe)
+        next = index
+    }
+
     /// Records that the member refused an append whose previous entry was at `index`. The logs can agree at most up to
     /// `hint`. Returns false if the refusal is outdated.
     mutating func reject(_ index: LogIndex, hint: LogIndex) -> Bool {
+        // An acknowledgement from before the loss may have arrived after the report.
+        if match < barrier, hint < match, index >= match, index < next { forgetMatch(probingAt: index.next) }
         if state == .replicate {
             guard index > match else { return false }
             next = match.next

@@ -14,6 +14,7 @@ extension RaftCore {
     /// "A server remains in follower state as long as it receives valid RPCs from a leader or candidate" (§5.2).
     mutating func tickElection(into effects: inout Effects) {
         electionElapsed += 1
+        if electionElapsed == options.suspicionTicks, knownLeader != nil { beginSearch(into: &effects) }
         let isEarly = earlyCampaignAt.map { now >= $0 } ?? false
         if options.campaignsOnTimeout, mayCampaign, isEarly || electionElapsed >= electionTimeout {
             electionElapsed = 0
@@ -85,8 +86,10 @@ extension RaftCore {
         return knownLeader != nil && electionElapsed < options.electionTicks
     }
 
-    /// Whether this node may campaign: it must be a voter and have a state. A node that waits for a snapshot has none.
-    var mayCampaign: Bool { configuration.isVoter(options.id) && durability.snapshot == nil }
+    var mayCampaign: Bool { configuration.isVoter(options.id) && canLead }
+
+    /// A leader needs its state, its whole log, and a disk. A node that waits for a snapshot has no state.
+    private var canLead: Bool { durability.snapshot == nil && (loss == nil || votesDespiteLoss) && !isDiskFailing }
 
     // MARK: Transitions
 
@@ -189,7 +192,8 @@ extension RaftCore {
         let isFree =
             votedFor == message.from || votedFor == nil && knownLeader == nil || isPreVote && message.term > term
             || grantsVoteTwice
-        let isUpToDate = trail.isUpToDate(index: request.lastIndex, term: request.lastTerm) || votesForOlderLogs
+        let least = votesDespiteLoss ? (trail.lastTerm, trail.lastIndex) : reach
+        let isUpToDate = least.map { (request.lastTerm, request.lastIndex) >= $0 } == true || votesForOlderLogs
         let isGranted = isFree && isUpToDate
         // A granted pre-vote carries the requested term, which this node has not entered. With this node's own term,
         // the candidate would take the answer for an old one.
@@ -216,7 +220,7 @@ extension RaftCore {
         // A node that asks for votes is not the leader. And a node without a vote has no election timeout that would
         // tell it that the leader is lost.
         let isLeaderKnown = knownLeader != nil && knownLeader != candidate && electionElapsed < options.electionTicks
-        guard options.whenVoteIsLost == .handsOver, !isLeaderKnown, durability.snapshot == nil,
+        guard options.whenVoteIsLost == .handsOver, !isLeaderKnown, canLead,
             !configuration.isVoter(options.id), configuration.isVoter(candidate),
             !trail.isUpToDate(index: request.lastIndex, term: request.lastTerm)
         else { return }

@@ -35,6 +35,9 @@ extension RaftCore {
             // Zero means that the leader chooses the best member.
             onTransfer(to: target.rawValue == 0 ? nil : target, from: message.from, into: &effects)
         case .forwardAnswer(let answer): effects.emit(.forwardAnswered(answer))
+        case .lossReport(let report): onLossReport(report, from: message.from, into: &effects)
+        case .lossAnswer(let answer): onLossAnswer(answer, message, into: &effects)
+        case .receipt(let index): onReceipt(index, from: message.from, into: &effects)
         }
     }
 
@@ -103,7 +106,7 @@ extension RaftCore {
     }
 
     /// Handles a message that only the leader of this term can send. A candidate has lost (§5.2). Returns false if this
-    /// node is the leader itself.
+    /// node must not answer.
     private mutating func follow(_ message: borrowing Message, into effects: inout Effects) -> Bool {
         if !isLeader {
             leaderHeardAt = now
@@ -114,14 +117,14 @@ extension RaftCore {
         case .follower(let leader):
             electionElapsed = 0
             if leader != message.from { role = .follower(leader: message.from) }
-            return true
         case .preCandidate, .candidate:
             becomeFollower(in: term, of: message.from, into: &effects)
-            return true
         case .leader:
             ignore(message, "a second leader of this term", into: &effects)
             return false
         }
+        // A node that has forgotten a later term would help a deposed leader to a majority.
+        return reach != nil || followsDespiteLoss
     }
 
     private func nonsense(in message: borrowing Message) -> String? {
@@ -164,9 +167,12 @@ extension RaftCore {
         case .vote(let request), .preVote(let request):
             if message.term == .zero { return "a candidate without a term" }
             if request.lastTerm > message.term { return "a candidate whose log is ahead of its term" }
-        case .readIndexReply(_, let index):
+        case .lossAnswer(let answer):
+            if answer.index.rawValue > Self.numberMax || answer.term > message.term { return "an impossible position" }
+        case .readIndexReply(_, let index), .receipt(let index):
             if index.rawValue > Self.numberMax { return "an index beyond counting" }
-        case .voteReply, .preVoteReply, .heartbeatReply, .propose, .readIndex, .transferLeadership, .forwardAnswer:
+        case .voteReply, .preVoteReply, .heartbeatReply, .propose, .readIndex, .transferLeadership, .forwardAnswer,
+            .lossReport:
             break
         }
         return nil
@@ -174,10 +180,10 @@ extension RaftCore {
 }
 
 extension Message {
-    /// Forwarded proposals and reads, and the answers to them, never change the receiver's term.
+    /// Forwarded proposals and reads, reports of losses, and the answers to them are valid in every term.
     fileprivate var belongsToTerm: Bool {
         switch body {
-        case .propose, .readIndex, .forwardAnswer: false
+        case .propose, .readIndex, .forwardAnswer, .lossReport, .lossAnswer: false
         default: true
         }
     }
@@ -191,7 +197,8 @@ extension Message {
 
     fileprivate var isReply: Bool {
         switch body {
-        case .appendEntriesReply, .heartbeatReply, .voteReply, .preVoteReply, .readIndexReply, .forwardAnswer: true
+        case .appendEntriesReply, .heartbeatReply, .voteReply, .preVoteReply, .readIndexReply, .forwardAnswer, .receipt:
+            true
         default: false
         }
     }

@@ -48,6 +48,18 @@
         public static let repeatsAcrossSnapshots = Self(rawValue: 1 << 24)
         /// A proposal is repeated before the last entries of its term are applied.
         public static let repeatsBeforeTermEnds = Self(rawValue: 1 << 25)
+        /// A node that has lost entries votes and campaigns by the log that it has left.
+        public static let votesDespiteLoss = Self(rawValue: 1 << 26)
+        /// A node that may have forgotten a term answers any leader.
+        public static let followsDespiteLoss = Self(rawValue: 1 << 27)
+        /// A leader answers the report of a loss before its entry for it is committed.
+        public static let answersLossEarly = Self(rawValue: 1 << 28)
+        /// A node whose disk fails acknowledges the entries that it has in memory.
+        public static let acknowledgesFromMemory = Self(rawValue: 1 << 29)
+        /// The state becomes durable although the log could not be written.
+        public static let flushesBeforeLog = Self(rawValue: 1 << 30)
+        /// A member that starts on a copy of its data takes it for the newest one.
+        public static let trustsCopies = Self(rawValue: 1 << 31)
 
         /// All mistakes by name.
         public static let names: [(name: String, fault: Self)] = [
@@ -77,6 +89,12 @@
             ("acceptsLateProposals", .acceptsLateProposals),
             ("repeatsAcrossSnapshots", .repeatsAcrossSnapshots),
             ("repeatsBeforeTermEnds", .repeatsBeforeTermEnds),
+            ("votesDespiteLoss", .votesDespiteLoss),
+            ("followsDespiteLoss", .followsDespiteLoss),
+            ("answersLossEarly", .answersLossEarly),
+            ("acknowledgesFromMemory", .acknowledgesFromMemory),
+            ("flushesBeforeLog", .flushesBeforeLog),
+            ("trustsCopies", .trustsCopies),
         ]
     }
 #endif
@@ -98,6 +116,10 @@ extension RaftCore {
         var takesChangesTooEarly: Bool { options.faults.contains(.takesChangesTooEarly) }
         var leaseOutlivesTransfer: Bool { options.faults.contains(.leaseOutlivesTransfer) }
         var acceptsLateProposals: Bool { options.faults.contains(.acceptsLateProposals) }
+        var votesDespiteLoss: Bool { options.faults.contains(.votesDespiteLoss) }
+        var followsDespiteLoss: Bool { options.faults.contains(.followsDespiteLoss) }
+        var answersLossEarly: Bool { options.faults.contains(.answersLossEarly) }
+        var acknowledgesFromMemory: Bool { options.faults.contains(.acknowledgesFromMemory) }
     #else
         @inline(__always) var truncatesOnLateAppend: Bool { false }
         @inline(__always) var heartbeatsTellWholeCommit: Bool { false }
@@ -106,6 +128,10 @@ extension RaftCore {
         @inline(__always) var takesChangesTooEarly: Bool { false }
         @inline(__always) var leaseOutlivesTransfer: Bool { false }
         @inline(__always) var acceptsLateProposals: Bool { false }
+        @inline(__always) var votesDespiteLoss: Bool { false }
+        @inline(__always) var followsDespiteLoss: Bool { false }
+        @inline(__always) var answersLossEarly: Bool { false }
+        @inline(__always) var acknowledgesFromMemory: Bool { false }
     #endif
 }
 

@@ -38,6 +38,9 @@ extension RaftCore {
         /// twice as long, campaigns.
         public var electionTicks = 10
         public var heartbeatTicks = 1
+        /// After this many ticks without a word from its leader, a follower acts as for ``Input/gone(_:)``. The leader
+        /// is replaced only if a majority misses it at the same time. With nil, followers wait for their timeout.
+        public var suspicionTicks: Int?
         /// Whether a node first asks if it could win an election, before it disturbs the others with a new term
         /// (thesis, §9.6).
         public var preVote = true
@@ -113,6 +116,7 @@ extension RaftCore {
             if id.rawValue == 0 { return "zero is not a member's id" }
             if heartbeatTicks < 1 { return "heartbeatTicks is \(heartbeatTicks)" }
             if electionTicks <= heartbeatTicks { return "electionTicks is not above heartbeatTicks" }
+            if suspicionTicks ?? .max <= heartbeatTicks { return "suspicionTicks is not above heartbeatTicks" }
             if maxInflightMessages < 1 { return "maxInflightMessages is \(maxInflightMessages)" }
             if maxMessageBytes < 0 || maxUncommittedBytes < 0 || maxPendingReads < 0 { return "a limit below zero" }
             if maxInflightBytes < max(maxMessageBytes, 1) { return "maxInflightBytes is below maxMessageBytes" }

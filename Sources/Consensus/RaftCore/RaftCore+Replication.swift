@@ -172,8 +172,7 @@ extension RaftCore {
     mutating func onAppendEntries(_ append: AppendEntries, from leader: NodeID, into effects: inout Effects) {
         if append.previousIndex < commit {
             // This append is old. Committed entries match, whichever leader sent them.
-            sendWhenDurable(.appendEntriesReply(AppendEntriesReply(index: commit, outcome: .accepted)), to: leader)
-            return
+            return answerAppend(commit, .accepted, to: leader, into: &effects)
         }
         guard trail.matches(append.previousIndex, append.previousTerm) else {
             // "Reply false if log doesn't contain an entry at prevLogIndex whose term matches prevLogTerm" (figure 2).
@@ -181,12 +180,8 @@ extension RaftCore {
             // higher terms, and the hint skips these terms (§5.3).
             let hint = trail.lastPlace(
                 from: min(append.previousIndex, trail.lastIndex), termAtMost: append.previousTerm)
-            sendWhenDurable(
-                .appendEntriesReply(
-                    AppendEntriesReply(
-                        index: append.previousIndex, outcome: .rejected(hintIndex: hint.index, hintTerm: hint.term))),
-                to: leader)
-            return
+            let refusal = AppendEntriesReply.Outcome.rejected(hintIndex: hint.index, hintTerm: hint.term)
+            return answerAppend(append.previousIndex, refusal, to: leader, into: &effects)
         }
         // "If an existing entry conflicts with a new one, delete the existing entry and all that follow it" (figure 2).
         // Delete only in this case: a late message must not remove newer entries.
@@ -202,7 +197,16 @@ extension RaftCore {
         }
         // "If leaderCommit > commitIndex, set commitIndex = min(leaderCommit, index of last new entry)" (figure 2).
         commit = max(commit, min(append.commit, lastNew))
-        sendWhenDurable(.appendEntriesReply(AppendEntriesReply(index: lastNew, outcome: .accepted)), to: leader)
+        answerAppend(lastNew, .accepted, to: leader, into: &effects)
+    }
+
+    private mutating func answerAppend(
+        _ index: LogIndex, _ outcome: AppendEntriesReply.Outcome, to leader: NodeID, into effects: inout Effects
+    ) {
+        let reply = Message.Body.appendEntriesReply(AppendEntriesReply(index: index, outcome: outcome))
+        guard isDiskFailing else { return sendWhenDurable(reply, to: leader) }
+        // Neither promises anything. The leader keeps asking, so it gets its acknowledgement when the disk works again.
+        send(outcome == .accepted && !acknowledgesFromMemory ? .receipt(index) : reply, to: leader, into: &effects)
     }
 
     private mutating func adopt(_ entries: [Entry], into effects: inout Effects) {
@@ -222,13 +226,14 @@ extension RaftCore {
     mutating func onHeartbeat(
         _ heartbeat: Heartbeat, _ message: borrowing Message, into effects: inout Effects
     ) {
-        guard heartbeat.commit <= trail.lastIndex else {
-            // This node has acknowledged the entries up to the leader's index, but does not have them. So it has lost
-            // entries.
-            ignore(message, "a commit index past the log's end: entries were lost", into: &effects)
-            return
+        // The leader names an index that this node has acknowledged. After a loss, another entry may be there, or none.
+        if loss == nil {
+            guard heartbeat.commit <= trail.lastIndex else {
+                ignore(message, "a commit index past the log's end: entries were lost", into: &effects)
+                return beginLoss(.unknown)
+            }
+            commit = max(commit, heartbeat.commit)
         }
-        commit = max(commit, heartbeat.commit)
         send(.heartbeatReply(HeartbeatReply(readSequence: heartbeat.readSequence)), to: message.from, into: &effects)
     }
 
@@ -257,6 +262,14 @@ extension RaftCore {
             }
             onAcknowledged(reply.index, by: place, &leader, into: &effects)
         }
+    }
+
+    mutating func onReceipt(_ index: LogIndex, from sender: NodeID, into effects: inout Effects) {
+        guard index <= trail.lastIndex, var leader = takeLeadership() else { return }
+        defer { role = .leader(leader) }
+        guard let place = leader.slot(of: sender) else { return }
+        leader.peers[place].noteReceipt(index)
+        while sendAppend(to: place, evenIfEmpty: false, &leader, into: &effects) {}
     }
 
     private mutating func onAcknowledged(

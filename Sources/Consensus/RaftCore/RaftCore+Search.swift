@@ -1,6 +1,7 @@
 // Elections without an election timeout (decision 0025). The timeout distinguishes a lost leader from a slow one. A
-// node that has just started, or whose leader's process has ended, has no leader to wait for. These rules change only
-// who asks for pre-votes, and when. They do not change who may win.
+// node that has just started, or whose leader's process has ended, has no leader to wait for. Nor has a majority that
+// has missed several heartbeats in a row. These rules change only who asks for pre-votes, and when. They do not change
+// who may win.
 extension RaftCore {
     mutating func onGone(_ node: NodeID, into effects: inout Effects) {
         if case .follower(node?) = role { beginSearch(into: &effects) }
@@ -11,7 +12,7 @@ extension RaftCore {
     }
 
     /// Asks for pre-votes at once, and schedules a second campaign in case that the first one fails.
-    private mutating func beginSearch(into effects: inout Effects) {
+    mutating func beginSearch(into effects: inout Effects) {
         // Voters that hear a leader must refuse the pre-vote (see `isWithinLease`), or this node would depose a healthy
         // leader. And if reads depend on leases, the node must keep its promise to wait.
         guard options.preVote, options.checkQuorum, options.readMode == .quorum else { return }

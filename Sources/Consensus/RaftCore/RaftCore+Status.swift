@@ -71,6 +71,10 @@ extension RaftCore {
     public var commitIndex: LogIndex { commit }
     public var appliedIndex: LogIndex { applied }
     public var lastIndex: LogIndex { trail.lastIndex }
+    /// The last durable entry of the log.
+    public var stableIndex: LogIndex { durability.stableIndex }
+    /// What this node has lost and not yet got back.
+    public var currentLoss: Loss? { loss }
     public var firstIndex: LogIndex { trail.firstIndex }
     public var currentConfiguration: Configuration { configuration }
 

@@ -21,6 +21,7 @@ public struct RaftCore: Sendable {
     var term: Term
     var votedFor: NodeID?
     var trail: LogTrail
+    var loss: Loss?
 
     // Volatile state (figure 2).
     var role: Role = .follower(leader: nil)
@@ -37,6 +38,10 @@ public struct RaftCore: Sendable {
 
     var durability: Durability
     var hold = OutgoingHold()
+    var isDiskFailing = false
+    /// The id in this node's reports of its loss, and the answers so far.
+    var lossID: UInt64 = 0
+    var lossAnswers: [(voter: NodeID, answer: LossAnswer)] = []
 
     /// The index of the change that took this leader's vote, if the leader is handing over
     /// (``LeaderWithoutVote/handsOver``). It is not part of the role, because every step checks it.
@@ -101,6 +106,7 @@ public struct RaftCore: Sendable {
         isLeaseForgotten =
             options.readMode == .lease && restored.hardState.term > .zero && !options.forgetsLeaseAtRestart
         announced = RoleSummary(role: .follower, term: restored.hardState.term, leader: nil)
+        if let loss = restored.hardState.loss { beginLoss(loss) }
         drawElectionTimeout()
         checkInvariants()
     }
@@ -126,6 +132,7 @@ public struct RaftCore: Sendable {
         case .unreachable(let node): onUnreachable(node)
         case .gone(let node): onGone(node, into: &effects)
         case .started: onStarted(into: &effects)
+        case .diskFails(let isFailing): isDiskFailing = isFailing
         case .snapshotFinished(let node, let succeeded): onSnapshotFinished(node, succeeded: succeeded)
         }
         if handoverAfter != nil { finishHandover(into: &effects) }
@@ -146,10 +153,10 @@ public struct RaftCore: Sendable {
     /// Ends a step: writes what has changed, sends messages that no longer have to wait, and reports changes to the
     /// caller.
     private mutating func settle(into effects: inout Effects) {
+        endLossIfRepaired()
         repeat {
-            if term != durability.hardState.term || votedFor != durability.hardState.votedFor {
-                write(into: &effects)
-            }
+            let written = durability.hardState
+            if term != written.term || votedFor != written.votedFor || loss != written.loss { write(into: &effects) }
             hold.seal(after: durability.newest)
         } while keepPromises(into: &effects)
 
@@ -158,7 +165,7 @@ public struct RaftCore: Sendable {
         // could be applied.
         if durability.snapshot == nil {
             let safe = durability.stableIndex.advanced(by: options.maxUnpersistedApplied)
-            let ready = answersBeforePersisting ? commit : min(commit, safe)
+            let ready = isDiskFailing || answersBeforePersisting ? commit : min(commit, safe)
             if ready > released {
                 released = ready
                 effects.emit(.commit(ready))
@@ -192,7 +199,7 @@ public struct RaftCore: Sendable {
     mutating func write(
         _ entries: [Entry] = [], snapshot: SnapshotDescription? = nil, into effects: inout Effects
     ) {
-        let hardState = HardState(term: term, votedFor: votedFor, commit: commit)
+        let hardState = HardState(term: term, votedFor: votedFor, commit: commit, loss: loss)
         let isNews = hardState != durability.hardState
         let id = durability.write(hardState: hardState, entries: entries.last?.index, snapshot: snapshot?.index)
         effects.emit(.write(id, Write(hardState: isNews ? hardState : nil, entries: entries, snapshot: snapshot)))
@@ -221,6 +228,7 @@ public struct RaftCore: Sendable {
 
     private mutating func onTick(into effects: inout Effects) {
         now += 1
+        if loss != nil { reportLoss(into: &effects) }
         if case .leader = role { tickLeader(into: &effects) } else { tickElection(into: &effects) }
     }
 

@@ -4,8 +4,7 @@ package import Platform
 package import RaftCore
 import Synchronization
 
-/// The file of a ``DirectoryRegister`` is damaged. It cannot be recreated, because a new file would not know the
-/// members that the old one named.
+/// The file of a ``DirectoryRegister`` is damaged.
 package struct DirectoryRegisterDamage: Error, Hashable, Sendable, CustomStringConvertible {
     package var path: String
 
@@ -43,22 +42,16 @@ package final class DirectoryRegister: Sendable {
     /// Opens the file in `directory`. Returns nil if there is none.
     package static func open(in directory: String, _ fileSystem: any FileSystem) throws -> DirectoryRegister? {
         let path = "\(directory)/\(fileName)"
-        guard fileSystem.exists(path) else { return nil }
-        let file = try fileSystem.open(path, .read)
-        defer { file.close() }
-        var bytes = [UInt8](repeating: 0, count: try file.size())
-        let count = try bytes.withUnsafeMutableBytes { buffer in try file.read(into: buffer, at: 0) }
-        guard count == bytes.count, let (own, known) = decode(bytes) else {
-            throw DirectoryRegisterDamage(path: path)
-        }
+        guard let bytes = try fileSystem.contents(of: path) else { return nil }
+        guard let (own, known) = decode(bytes) else { throw DirectoryRegisterDamage(path: path) }
         return DirectoryRegister(own: own, known: known, directory: directory, fileSystem: fileSystem)
     }
 
-    /// Creates the file in a new directory.
-    package static func make(in directory: String, _ fileSystem: any FileSystem) throws(FileError) -> DirectoryRegister
-    {
-        var entropy = SystemRandomNumberGenerator()
-        let own = DirectoryID(UInt64.random(in: 1...UInt64.max, using: &entropy))
+    /// Creates the file.
+    /// - Parameter own: the directory's id, if it had one before.
+    package static func make(
+        in directory: String, _ fileSystem: any FileSystem, own: DirectoryID = DirectoryID(.random(in: 1 ... .max))
+    ) throws(FileError) -> DirectoryRegister {
         let register = DirectoryRegister(own: own, known: [:], directory: directory, fileSystem: fileSystem)
         try register.store([:])
         return register
@@ -88,20 +81,7 @@ package final class DirectoryRegister: Sendable {
 
     /// Replaces the file atomically.
     private func store(_ known: [NodeID: DirectoryID]) throws(FileError) {
-        let path = "\(directory)/\(Self.fileName)"
-        let new = "\(path).new"
-        // An interrupted write may have left this file.
-        if fileSystem.exists(new) { try fileSystem.removeFile(new) }
-        let bytes = encoded(known)
-        let file = try fileSystem.open(new, .create)
-        defer { file.close() }
-        let written: Result<Void, FileError> = bytes.withUnsafeBytes { bytes in
-            Result { () throws(FileError) in try file.write(bytes, at: 0) }
-        }
-        try written.get()
-        try file.synchronize()
-        try fileSystem.rename(new, to: path)
-        try fileSystem.synchronizeDirectory(directory)
+        try fileSystem.replace(Self.fileName, in: directory) { _ in encoded(known) }
     }
 
     private func encoded(_ known: [NodeID: DirectoryID]) -> [UInt8] {

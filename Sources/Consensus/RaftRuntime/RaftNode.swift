@@ -18,6 +18,12 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
         package var runInBackground: (@Sendable (@escaping @Sendable () -> Void) -> Void)?
         /// The member to which the log belongs. The log of another cluster or member is refused.
         package var identity: [UInt8]
+        /// Whether a damaged log is replaced, so that other members can fill it again. Otherwise it is refused.
+        package var replacesDamagedLog = false
+        /// Whether the data is a copy, which may be older than what this member has promised.
+        package var isCopy = false
+        /// Called on a stage's thread, so it must not block.
+        package var diskChanged: (@Sendable (DiskEvent) -> Void)?
         package var makeTransport: @Sendable (any PeerReceiver) throws -> any PeerTransport
         package var snapshotReceiver: any SnapshotReceiver<Machine.Staged>
         package var trace: (@Sendable (TraceEvent) -> Void)?
@@ -48,6 +54,8 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
     package struct RecoveryReport: Sendable {
         package var applied: LogIndex
         package var lastIndex: LogIndex
+        /// Whether the node has started with less than it may have promised.
+        package var hasLoss: Bool
         /// The number of bytes of an interrupted, never acknowledged write that were removed from the end of the log,
         /// and their position.
         package var tornTailBytes: Int
@@ -61,6 +69,7 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
     package let transport: any PeerTransport
     package let recovery: RecoveryReport
     private let world: any World
+    private let logReader: LogReader
     private let consensus: any Mailbox<ConsensusInput<Machine>>
     private let apply: any Mailbox<ApplyInput<Machine>>
 
@@ -71,24 +80,28 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
         let applied = machine.applied
         let configuration = machine.configuration
 
-        var recovered = RecoveredLog(retainAfter: applied.index)
         var logOptions = WALOptions(identity: environment.identity, salt: options.randomSeed)
         logOptions.segmentBytes = environment.segmentBytes
         logOptions.fillSliceBytes = min(logOptions.fillSliceBytes, environment.segmentBytes)
         logOptions.runInBackground = environment.runInBackground
-        var log = try WriteAheadLog.open(
-            directory: environment.logDirectory, fileSystem: environment.fileSystem, options: logOptions
-        ) { kind, payload, location in
-            try recovered.replay(try LogRecord(kind: kind.rawValue, payload: payload), at: location)
-        }
+        let opened = try OpenedLog.open(
+            LogReplacement(in: environment.logDirectory, environment.fileSystem), logOptions, applied: applied,
+            origin: machine.origin,
+            replaced: environment.replacesDamagedLog ? { environment.diskChanged?(.logReplaced($0)) } : nil)
+        let recovered = opened.recovered
+        let log = consume opened.log
         let report = log.openReport
-        let isRestarted = try recovered.reconcile(applied: applied, origin: machine.origin)
-        if isRestarted { try log.begin(after: applied, recovered.hardState) }
+        logReader = log.reader
         recovery = RecoveryReport(
-            applied: applied.index, lastIndex: recovered.lastIndex, tornTailBytes: report.tornTailBytesCut,
+            applied: applied.index, lastIndex: recovered.lastIndex,
+            hasLoss: environment.isCopy || recovered.hardState.loss != nil, tornTailBytes: report.tornTailBytesCut,
             tornTailSegment: report.segment, tornTailOffset: report.offset)
 
         var restored = try recovered.restored(configuration, applied: applied.index)
+        if environment.isCopy, !options.trustsCopies {
+            // The bound in a copy may be an old one, and a log that is known to lack entries must not pass as whole.
+            restored.hardState.loss = restored.hardState.loss == nil ? .possible : .unknown
+        }
         if options.appliesWholeLogAtStart { restored.hardState.commit = recovered.lastIndex }
         let base = LogPlace(index: restored.snapshotIndex, term: restored.snapshotTerm)
         let coreOptions = options.core
@@ -100,6 +113,8 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
         status.commit = restored.hardState.commit
         status.applied = applied.index
         status.lastIndex = recovered.lastIndex
+        status.stableIndex = recovered.lastIndex
+        status.loss = restored.hardState.loss
         status.isLearner = configuration.learners.contains(options.id)
         status.isJoining = configuration.voters.isEmpty
         published = PublishedState(
@@ -114,7 +129,7 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
         self.consensus = consensus
         self.apply = apply
         transport = try environment.makeTransport(
-            NodeReceiver<Machine>(consensus: consensus, snapshots: environment.snapshotReceiver))
+            NodeReceiver<Machine>(consensus: consensus, snapshots: environment.snapshotReceiver, published: published))
 
         let readMailbox = world.makeMailbox(for: "read", of: ReadInput.self)
         let readStage = ReadStage<Machine>(reader: log.reader, consensus: consensus)
@@ -129,11 +144,14 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
             core: core, options: options, recovered: recovered.entries, applied: applied.index, base: base.index,
             outlets: .init(
                 log: logMailbox, apply: apply, transport: transport, published: published, own: consensus,
-                stamp: stamp, trace: environment.trace, failed: environment.failed))
+                stamp: stamp, trace: environment.trace, diskChanged: environment.diskChanged, failed: environment.failed
+            ))
+        let flushStage = FlushStage<Machine>(
+            options: options, outlets: .init(apply: apply, consensus: consensus, published: published, world: world))
         do throws(ThreadRefusal) {
             try world.run(readStage, on: readMailbox)
             try world.run(logStage, on: logMailbox)
-            try world.run(FlushStage<Machine>(apply: apply, published: published, world: world), on: flush)
+            try world.run(flushStage, on: flush)
             try world.run(applyStage, on: apply)
             try world.run(consensusStage, on: consensus)
         } catch {
@@ -217,6 +235,18 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
     /// state is durable.
     package func flush(_ ticket: Ticket<LogIndex>) { apply.post(.flush(ticket)) }
 
+    /// The numbers of the log's segments.
+    package var logSegments: Range<UInt64> { logReader.segments }
+
+    /// Reads a segment of the log on the caller's thread. If it is damaged, the node stops using it.
+    package func scrubLog(segment: UInt64) {
+        do throws(WALError) {
+            try logReader.verify(segment: segment)
+        } catch {
+            if error.isDamage { consensus.post(.logDamaged(error.description)) }
+        }
+    }
+
     /// Stops the node, because its state can no longer be trusted.
     package func fail(_ failure: NodeFailure) { consensus.post(.failed(failure)) }
 
@@ -233,8 +263,13 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
 private final class NodeReceiver<Machine: NodeMachine>: PeerReceiver {
     private let consensus: any Mailbox<ConsensusInput<Machine>>
     private let snapshots: any SnapshotReceiver<Machine.Staged>
+    private let published: PublishedState<Machine.View>
 
-    init(consensus: any Mailbox<ConsensusInput<Machine>>, snapshots: any SnapshotReceiver<Machine.Staged>) {
+    init(
+        consensus: any Mailbox<ConsensusInput<Machine>>, snapshots: any SnapshotReceiver<Machine.Staged>,
+        published: PublishedState<Machine.View>
+    ) {
+        self.published = published
         self.consensus = consensus
         self.snapshots = snapshots
     }
@@ -247,6 +282,7 @@ private final class NodeReceiver<Machine: NodeMachine>: PeerReceiver {
     func gone(_ node: NodeID) { consensus.post(.gone(node)) }
 
     func beginSnapshot(_ description: Message) -> (any SnapshotSink)? {
+        guard published.status.diskFault == nil else { return nil }
         guard case .installSnapshot(let snapshot) = description.body, let sink = try? snapshots.begin(snapshot) else {
             return nil
         }

@@ -53,6 +53,19 @@ package final class LogReader: Sendable {
         return unsafe try Self.decode(UnsafeRawBufferPointer(record), place.seed, location)
     }
 
+    /// The segments that exist.
+    package var segments: Range<UInt64> { state.withLock { $0.firstSegment..<$0.lastSegment + 1 } }
+
+    /// Reads a segment from its file, and verifies that it has all durable records. A removed segment passes.
+    package func verify(segment: UInt64) throws(WALError) {
+        let durableEnd = state.withLock { segment == $0.lastSegment ? $0.durableEnd : nil }
+        do {
+            try Recovery.verify(segment, upTo: durableEnd, in: directory, fileSystem)
+        } catch {
+            if segment >= firstSegment { throw error }
+        }
+    }
+
     private static func find(_ location: RecordLocation, in state: State) -> (seed: UInt32, file: (any File)?)? {
         guard (state.firstSegment...max(state.firstSegment, state.lastSegment)).contains(location.segment) else {
             return nil

@@ -8,7 +8,7 @@ import Platform
 /// The difficult question is what damage at the end of the log means. There are two cases.
 /// - The power failed while a batch was being written. Any part of it may be on the disk, even later sectors without
 ///   earlier ones. Nothing in it was acknowledged, so it is removed.
-/// - An acknowledged batch was damaged later on the disk. Then the member must stop.
+/// - An acknowledged batch was damaged later on the disk. Then the log is refused.
 ///
 /// To distinguish them, the log uses its order of writes: each batch is written after the one before was synchronized,
 /// and every record says where its batch began. If there is an intact record header whose batch began after the damage,
@@ -65,20 +65,14 @@ enum Recovery {
         }
 
         func open(_ sequence: UInt64, _ mode: OpenMode) throws(WALError) -> SegmentWindow {
-            let file: any File
-            do throws(FileError) {
-                file = try fileSystem.open(directory + "/" + SegmentFormat.name(sequence), mode)
-            } catch {
-                throw .io(error)
-            }
-            return try SegmentWindow(file)
+            try Self.window(of: sequence, mode, in: directory, fileSystem)
         }
 
         // Check all headers before the first record, so that nothing from another member's log is replayed.
         var headers: [(header: SegmentHeader, checksum: UInt32)] = []
         for sequence in sequences {
             var window = try open(sequence, .read)
-            headers.append(try header(of: sequence, &window, options))
+            headers.append(try header(of: sequence, &window, identity: options.identity))
         }
 
         var report = OpenReport(firstSegment: first)
@@ -115,6 +109,36 @@ enum Recovery {
             fileBytes: window.size)
     }
 
+    /// Verifies one segment of an open log.
+    /// - Parameter durableEnd: nil if the segment has a successor.
+    static func verify(
+        _ sequence: UInt64, upTo durableEnd: Int?, in directory: String, _ fileSystem: any FileSystem
+    ) throws(WALError) {
+        guard fileSystem.exists(directory + "/" + SegmentFormat.name(sequence)) else { throw .missingSegment(sequence) }
+        var window = try window(of: sequence, .read, in: directory, fileSystem)
+        // The page cache would hide what has happened on the disk. The newest segment needs its pages for appending.
+        if durableEnd == nil { window.file.dropCache() }
+        let scan = unsafe try replay(sequence, header(of: sequence, &window, identity: nil), &window) { _, _, _ in }
+        if let durableEnd {
+            if scan.position.offset >= durableEnd { return }
+            throw .corrupt(segment: sequence, offset: scan.position.offset, reason: scan.reason)
+        }
+        var next = try Self.window(of: sequence + 1, .read, in: directory, fileSystem)
+        try checkWhole(sequence, scan, &window, next: header(of: sequence + 1, &next, identity: nil).header)
+    }
+
+    private static func window(
+        of sequence: UInt64, _ mode: OpenMode, in directory: String, _ fileSystem: any FileSystem
+    ) throws(WALError) -> SegmentWindow {
+        let file: any File
+        do throws(FileError) {
+            file = try fileSystem.open(directory + "/" + SegmentFormat.name(sequence), mode)
+        } catch {
+            throw .io(error)
+        }
+        return try SegmentWindow(file)
+    }
+
     private static func parent(of directory: String) -> String {
         guard let slash = directory.dropLast().lastIndex(of: "/") else { return "." }
         return slash == directory.startIndex ? "/" : String(directory[..<slash])
@@ -139,7 +163,7 @@ enum Recovery {
     }
 
     private static func header(
-        of sequence: UInt64, _ window: inout SegmentWindow, _ options: WALOptions
+        of sequence: UInt64, _ window: inout SegmentWindow, identity: [UInt8]?
     ) throws(WALError) -> (header: SegmentHeader, checksum: UInt32) {
         func corrupt(_ offset: Int, _ reason: String) -> WALError {
             .corrupt(segment: sequence, offset: offset, reason: reason)
@@ -149,8 +173,8 @@ enum Recovery {
             throw corrupt(window.size, "the segment ends inside its header")
         }
         let (header, checksum) = unsafe try SegmentHeader.decode(block, segment: sequence)
-        guard header.identity == options.identity else {
-            throw .foreign(segment: sequence, expected: options.identity, found: header.identity)
+        if let identity, header.identity != identity {
+            throw .foreign(segment: sequence, expected: identity, found: header.identity)
         }
         guard header.sequence == sequence else { throw corrupt(16, "this is segment \(header.sequence)") }
         guard UInt64(window.size) >= header.allocatedBytes else {

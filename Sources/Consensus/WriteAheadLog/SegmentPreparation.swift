@@ -47,6 +47,7 @@ final class SegmentPreparation: Sendable {
                 filled.store(end, ordering: .releasing)
             } catch {
                 state.failure = error
+                filled.store(0, ordering: .releasing)
                 state.file = nil
                 try? fileSystem.removeFile(path)
             }

@@ -2,8 +2,7 @@ package import Platform
 
 /// The errors of the log.
 ///
-/// The member must stop after each of them, except ``recordTooLarge(bytes:limit:)``, ``batchFull(limit:)`` and
-/// ``notFound(_:)``. The log never repairs such errors silently.
+/// The log never repairs damage by itself.
 package enum WALError: Error, Equatable, Sendable {
     /// Data that was durable has changed.
     case corrupt(segment: UInt64, offset: Int, reason: String)
@@ -13,10 +12,10 @@ package enum WALError: Error, Equatable, Sendable {
     case missingSegment(UInt64)
     /// The segment's header is valid, but this program does not support its version.
     case unsupportedVersion(segment: UInt64, version: UInt32)
-    /// The disk has reported an error. The log cannot be used any more.
+    /// The disk has reported an error.
     case io(FileError)
     /// An earlier call failed. The contents of the disk are unknown, because a second fsync may succeed without the
-    /// data. So nothing more is written. Open the log again, preferably after a restart.
+    /// data. So nothing more is written before ``WriteAheadLog/resume()``.
     case poisoned
     case recordTooLarge(bytes: Int, limit: Int)
     /// Too many bytes wait for ``WriteAheadLog/synchronize()``. Call it before appending more.
@@ -43,6 +42,17 @@ extension WALError: CustomStringConvertible {
         case .notFound(let location): "no record is at \(location.offset) of segment \(location.segment)"
         case .rejected(let location, let reason):
             "the record at \(location.offset) of segment \(location.segment) makes no sense: \(reason)"
+        }
+    }
+}
+
+extension WALError {
+    /// Whether durable data is wrong or gone. A log of another member or of a later version is not damaged.
+    package var isDamage: Bool {
+        switch self {
+        case .corrupt, .missingSegment: true
+        case .io(let error): error.isUnreadable
+        default: false
         }
     }
 }

@@ -155,6 +155,9 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         return unsafe place(kind, byteCount, write)
     }
 
+    /// Puts the following records into a new segment, so that ``cut(before:)`` can remove all present ones.
+    package mutating func leaveSegment() { beginSegment(position.segment + 1, chain: position.chain) }
+
     /// The number of bytes that wait for ``synchronize()``.
     package var pendingBytes: Int { buffer.count }
 
@@ -225,14 +228,13 @@ package struct WriteAheadLog: ~Copyable, Sendable {
 
     /// Writes everything that was appended, and returns when it is durable.
     ///
-    /// This takes one write and one fdatasync, or more if a segment begins. After a failure the log cannot be used any
-    /// more: the contents of the disk are unknown, and the log does not retry.
+    /// This takes one write and one fdatasync, or more if a segment begins. After a failure the log refuses
+    /// everything until ``resume()``.
     package mutating func synchronize() throws(WALError) {
         guard !isPoisoned else { throw .poisoned }
         do throws(FileError) {
-            for index in parts.indices {
-                let part = parts[index]
-                let end = index + 1 < parts.count ? parts[index + 1].bufferOffset : buffer.count
+            while let part = parts.first {
+                let end = parts.count > 1 ? parts[1].bufferOffset : buffer.count
                 let bytes = unsafe UnsafeRawBufferPointer(rebasing: buffer.bytes[part.bufferOffset..<end])
                 if let new = part.newSegment {
                     unsafe try create(part.segment, bytes, allocatedBytes: new.allocatedBytes)
@@ -241,15 +243,21 @@ package struct WriteAheadLog: ~Copyable, Sendable {
                     unsafe try write(bytes, at: part.fileOffset)
                 }
                 reader.setDurableEnd(part.fileOffset + bytes.count)
+                parts.removeFirst()
             }
         } catch {
             isPoisoned = true
             throw .io(error)
         }
-        parts.removeAll(keepingCapacity: true)
         buffer.removeAll(keeping: options.limits.keptBufferBytesMax)
         prepareNext()
     }
+
+    /// Makes the log usable after a failure of the disk.
+    ///
+    /// A second fdatasync alone could succeed without the data, because the system forgets pages that it has failed to
+    /// write. So the next ``synchronize()`` writes again all bytes that are not known to be durable.
+    package mutating func resume() { isPoisoned = false }
 
     private mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
         guard let file else { preconditionFailure("no segment to write to") }
@@ -332,16 +340,18 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         // Ignore segments that exist only in the buffer.
         let newest = parts.first.map { $0.newSegment == nil ? $0.segment : $0.segment - 1 } ?? position.segment
         let end = min(location.segment, newest)
+        // First, so that readers do not take a removed segment for a lost one.
+        reader.removeSegments(before: end)
         while firstSegment < end {
             do throws(FileError) {
-                try fileSystem.removeFile(directory + "/" + SegmentFormat.name(firstSegment))
+                let path = directory + "/" + SegmentFormat.name(firstSegment)
+                if fileSystem.exists(path) { try fileSystem.removeFile(path) }
                 try fileSystem.synchronizeDirectory(directory)
             } catch {
                 isPoisoned = true
                 throw .io(error)
             }
             firstSegment += 1
-            reader.removeSegments(before: firstSegment)
         }
     }
 

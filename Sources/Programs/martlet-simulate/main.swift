@@ -111,7 +111,8 @@ struct Totals {
     var configurations = 0
     var snapshots = 0
     var stops = 0
-    var refusals = 0
+    var diskFaults = 0
+    var repairs = 0
     var undecided = 0
     var recoveries: [UInt64] = []
 
@@ -141,7 +142,8 @@ struct Totals {
         configurations += report.counts.configurations
         snapshots += report.counts.snapshots
         stops += report.counts.stops
-        refusals += report.counts.refusals
+        diskFaults += report.counts.diskFaults
+        repairs += report.counts.repairs
         if let recovery = report.recoveryNanoseconds { recoveries.append(recovery) }
         if report.violation != nil {
             failed += 1
@@ -187,7 +189,7 @@ func describe(_ report: Simulation.Report) {
             "seed \(report.seed) ok: \(report.steps) steps, \(report.operations) operations, \(report.acknowledged) "
                 + "acknowledged, \(counts.elections) elections, \(counts.configurations) configurations of "
                 + "\(report.changesAsked) asked, \(counts.snapshots) snapshots, \(report.faults) faults, "
-                + "\(counts.stops) stops, \(counts.refusals) refusals, \(report.messages) messages, digest "
+                + "\(counts.stops) stops, \(counts.repairs) repairs, \(report.messages) messages, digest "
                 + String(report.digest, radix: 16)
         ]
         if hasStory { lines += report.story.map { "    \($0)" } }
@@ -221,7 +223,7 @@ print(
     (\(Int(Double(all.steps) / seconds))/s), \(Int(virtualSeconds)) virtual seconds (\(Int(virtualSeconds / seconds))/s)
     \(all.operations) operations, \(all.acknowledged) acknowledged; \(all.elections) elections, \(all.configurations) \
     changes of the configuration, \(all.snapshots) snapshots installed, \(all.stops) members stopped by failing disks, \
-    \(all.refusals) refused damaged ones
+    \(all.diskFaults) outlasted them, \(all.repairs) repaired damage
     \(all.renewals) leases granted and renewed, \(all.shortRenewals) of them without an entry in the log; \
     \(all.leasesEnded) ended, with \(all.leaseKeysEnded) keys, at most \(all.longestOverdue) ms \
     overdue under one leader

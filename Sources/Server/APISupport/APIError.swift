@@ -83,8 +83,9 @@ package struct APIError: Error, Sendable {
         switch error {
         case .refused(let error): self.init(error)
         case .undecided(let failure): self.init(failure)
-        case .damaged: self.init(500, "corrupt", "this member's data is damaged: it stops")
+        case .damaged: self.init(500, "corrupt", "this member's data is damaged: ask another member")
         case .overLimit: self.init(429, "over_limit", "\(error)", fields: [("retry-after", "1")])
+        case .lowMemory: self.init(503, "low_memory", "\(error)", fields: [("retry-after", "1")])
         case .unaudited: self.init(503, "no_audit", "\(error)", fields: [("retry-after", "1")])
         }
     }
@@ -123,6 +124,7 @@ package struct APIError: Error, Sendable {
         case .noLeader, .timedOutWithoutLeader: self = .noLeaderKnown
         case .leaderChanging: self = .noLeader("the leader is handing over: nothing was done, ask again")
         case .tooManyRequests: self = .tooManyRequests
+        case .diskFails: self.init(507, "no_space", "this member's disk is full or fails: nothing was written")
         case .timedOut, .timedOutByLostConnection:
             self.init(504, "timeout", "the cluster did not answer in time; a write may still take effect")
         case .timedOutByLeaderFailure:

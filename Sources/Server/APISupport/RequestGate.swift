@@ -57,7 +57,9 @@ package struct RequestGate: Sendable {
     private func refusal(of request: HTTPRequest, _ client: StoreClient) -> HTTPResponse? {
         let isForGateway = kind(request.path) == .gateway
         let refusal = access.refusal(of: request) ?? (isForGateway ? refusal(ofCertificate: request) : nil)
-        if refusal != nil || !isForGateway, let error = client.admit(request.caller) { return APIError(error).response }
+        if refusal != nil || !isForGateway, let error = client.admit(request.caller, isNewWork: request.isNewWork) {
+            return APIError(error).response
+        }
         if let refusal { client.record("request", of: request.caller, refusal: String(buffer: refusal.body)) }
         return refusal
     }
@@ -80,4 +82,9 @@ package struct RequestGate: Sendable {
         else { return nil }
         return (String(text[..<colon]), String(text[text.utf8.index(after: colon)...]))
     }
+}
+
+extension HTTPRequest {
+    /// Whether the request reads or adds keys.
+    fileprivate var isNewWork: Bool { method != "DELETE" && (path.hasPrefix("/key/") || path.hasPrefix("/riot")) }
 }

@@ -101,7 +101,7 @@ package final class ConsoleSource: Sendable {
                 syncCount: syncs.counts.reduce(0, +), syncNanoseconds: syncs.sumNanoseconds,
                 lastSyncNanoseconds: store.lastSyncNanoseconds),
             members: members(view.cluster, leading),
-            alarms: view.cluster.alarms.map {
+            alarms: store.alarms.map {
                 ConsoleData.RaisedAlarm(member: hex($0.member), kind: $0.kind.name)
             })
     }

@@ -15,9 +15,8 @@ extension GRPCStatus {
         switch error {
         case .refused(let error): self.init(error)
         case .undecided(let failure): self.init(failure)
-        case .damaged: self.init(.dataLoss, "etcdserver: corrupt cluster")
         case .overLimit: self.init(.resourceExhausted, "martlet: \(error)")
-        case .unaudited: self.init(.unavailable, "martlet: \(error)")
+        case .damaged, .lowMemory, .unaudited: self.init(.unavailable, "martlet: \(error)")
         }
     }
 
@@ -41,6 +40,7 @@ extension GRPCStatus {
         case .noLeader: self.init(EtcdError.noLeader)
         case .leaderChanging: self.init(EtcdError.leaderChanged)
         case .tooManyRequests: self.init(EtcdError.tooManyRequests)
+        case .diskFails: self.init(RequestError.noSpace)
         case .timedOut, .timedOutWithoutLeader: self.init(EtcdError.timeout)
         case .timedOutByLeaderFailure: self.init(EtcdError.timeoutDueToLeaderFail)
         case .timedOutByLostConnection: self.init(EtcdError.timeoutDueToConnectionLost)

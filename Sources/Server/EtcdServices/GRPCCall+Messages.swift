@@ -22,9 +22,14 @@ extension GRPCCall: EventReader {
     /// Counts the call against the caller's limits. Health checks are free: a probe must not fail because of them.
     /// - Returns: nil if the call may go on.
     package func admit(to store: LocalStore, _ path: String) -> GRPCStatus? {
-        guard store.security.isObserving, !path.hasPrefix("/grpc.health.") else { return nil }
-        return store.client(on: eventLoop).admit(caller).map { GRPCStatus($0) }
+        guard store.security.isObserving || store.isMemoryLow, !path.hasPrefix("/grpc.health.") else { return nil }
+        let client = store.client(on: eventLoop)
+        return client.admit(caller, isNewWork: Self.newWork.contains { path.hasSuffix($0) }).map { GRPCStatus($0) }
     }
+
+    private static let newWork = [
+        "/Put", "/Txn", "/Range", "/Watch", "/LeaseGrant", "/Lock", "/Campaign", "/Observe", "/Snapshot",
+    ]
 
     /// Whether the caller may do everything; if not, the call ends.
     func isOfRoot(_ store: LocalStore) -> Bool {

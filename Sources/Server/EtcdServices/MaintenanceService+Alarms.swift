@@ -48,7 +48,7 @@ extension MaintenanceService {
         store.client(on: call.eventLoop).read(as: call.caller) { result in
             switch result.flatMap({ $0.known }) {
             case .success(let view):
-                reply(view.cluster.alarms.filter { kind == nil || $0.kind == kind }, view.revision, to: call)
+                reply(store.alarms.filter { kind == nil || $0.kind == kind }, view.revision, to: call)
             case .failure(let error): call.finish(GRPCStatus(error))
             }
         }

@@ -44,7 +44,7 @@ package struct MaintenanceService: Sendable {
         response.dbSizeQuota = Int64(store.limits.quotaBytes ?? 0)
         response.downgradeInfo = Etcdserverpb_DowngradeInfo()
         if status.leader == nil { response.errors.append("etcdserver: no leader") }
-        response.errors += view.cluster.alarms.map { Self.text(of: $0) }
+        response.errors += store.alarms.map { Self.text(of: $0) }
         call.reply(serializing: response)
     }
 

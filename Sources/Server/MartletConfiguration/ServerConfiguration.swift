@@ -143,6 +143,8 @@ package struct ServerConfiguration: Equatable, Sendable {
     package var preVote = true
     package var strictReconfigCheck = true
     package var maxLearners = 1
+    /// The share of the time in which the scrubber reads. Zero turns it off.
+    package var scrubPercent = 2
 
     // Joining and autopilot. Both are off by default.
     /// The client addresses of members, one of which is asked to let this member join. Empty if the member does not

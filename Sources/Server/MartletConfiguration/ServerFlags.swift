@@ -385,6 +385,9 @@ enum ServerFlags {
             "Compare the data with the other members' before clients are served; a member whose data is not what "
                 + "others have does not start."),
         flag(
+            "scrub-percent", .features, .number("percent", 0...100, \.scrubPercent), default: "2",
+            "The share of the time in which one thread reads log and state to find damage. 0: never."),
+        flag(
             "corrupt-check-time", .features, .duration(\.corruptCheckTime), default: "0s",
             "How often the leader compares all members' data, and raises the alarm CORRUPT where it differs. "
                 + "0: never."),

@@ -92,7 +92,7 @@ final class CatchUp: @unchecked Sendable {
         let status = store.status
         leaderlessSince = status.leader == nil ? leaderlessSince ?? now : nil
         let end = store.recoveredIndex
-        let hasAll = store.hasApplied(end)
+        let hasAll = store.hasApplied(end) && status.loss == nil
         if let leaderlessSince, now - leaderlessSince >= patience, hasAll, !status.isJoining { return finish(.alone) }
         guard now >= reportAt else { return }
         reportAt = now + Self.reportInterval
@@ -101,6 +101,10 @@ final class CatchUp: @unchecked Sendable {
 
     private func report(_ status: NodeStatus, hasAll: Bool, end: LogIndex) {
         let applied = store.ownView.appliedIndex
+        if let loss = status.loss, status.leader == nil {
+            logger.error("this member cannot be repaired now, and serves nothing: \(advice(loss, status))")
+            return isWaiting("does not serve: it needs the other members for a repair", Self.reportInterval)
+        }
         let reason =
             if status.isJoining {
                 "it waits for the cluster's state"
@@ -119,6 +123,20 @@ final class CatchUp: @unchecked Sendable {
                 "last-index": "\(max(end, status.lastIndex).rawValue)",
             ])
         isWaiting("does not serve yet: \(reason)", Self.reportInterval)
+    }
+
+    private func advice(_ loss: Loss, _ status: NodeStatus) -> String {
+        let revision = store.ownView.revision.rawValue
+        if loss == .possible {
+            return "its data directory is a copy, which needs a leader or all other members. Start them. If you know "
+                + "that the member has not run since the copy was made, remove the file member/\(IdentityFile.name) "
+                + "and restart it; if it has run, that may lose the writes after revision \(revision)"
+        }
+        let lost = status.isJoining ? "its whole state" : "what came after revision \(revision)"
+        return "it has lost \(lost), and too few whole members run to elect a leader. Start the others. If they are "
+            + "damaged or gone too, start the member with the highest revision with --force-new-cluster, and add the "
+            + "others anew; the writes after that revision are lost. If no member has a state, restore a backup. "
+            + "This member's former files are kept in the folders \"damaged\" of its log and its state"
     }
 
     private func finish(_ outcome: Outcome) {

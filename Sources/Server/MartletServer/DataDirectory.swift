@@ -2,11 +2,13 @@ import Foundation
 import Logging
 package import MartletConfiguration
 import Membership
+import PeerTransport
 import Platform
 package import PlatformPOSIX
 import RaftCore
 import RaftRuntime
 package import Replica
+import ServerProcess
 import StorageEngine
 import WriteAheadLog
 
@@ -14,6 +16,7 @@ import WriteAheadLog
 ///
 ///     <data-dir>/member/lock          held while the member runs
 ///     <data-dir>/member/directory     its own id, and those of the other members' directories
+///     <data-dir>/member/identity      who it is and who can repair it, once more
 ///     <data-dir>/member/wal/          the write-ahead log (or --wal-dir)
 ///     <data-dir>/member/forced        there while --force-new-cluster stands where it was honoured
 ///     <data-dir>/member/state/        the engine: state-<n>/, and incoming-<serial>/ while a snapshot arrives
@@ -25,6 +28,9 @@ package struct DataDirectory: Sendable {
     private let lock: any FileLock
     /// Directories that were not there before, those inside before those around them.
     private let made: [String]
+
+    var memberDirectory: String { "\(root)/member" }
+    var logReplacement: LogReplacement { LogReplacement(in: logDirectory, fileSystem) }
 
     /// Whether there is one: what a member has locked once.
     static func exists(_ configuration: ServerConfiguration) -> Bool {
@@ -90,7 +96,7 @@ package struct DataDirectory: Sendable {
             }
             throw ConfigurationError(error, in: root)
         }
-        engines = configuration.engine.engines(in: "\(member)/state", fileSystem)
+        engines = configuration.engine.engines(in: "\(member)/state", fileSystem, isSuspect: Restart.cause != nil)
     }
 
     /// Makes what a first start needs besides a state, and writes to the disk. The state comes later, so that there is
@@ -132,59 +138,50 @@ package struct DataDirectory: Sendable {
         }
     }
 
+    /// Writes the register anew if it is damaged or missing. The other members' directories are then learned again.
+    /// - Returns: whether that was needed.
+    func restoreRegister(own: DirectoryID) throws -> Bool {
+        do {
+            if try DirectoryRegister.open(in: memberDirectory, fileSystem) != nil { return false }
+        } catch is DirectoryRegisterDamage {}
+        _ = try DirectoryRegister.make(in: memberDirectory, fileSystem, own: own)
+        return true
+    }
+
     /// Whose log it is; nil where there is none yet.
-    func logIdentity() throws -> (clusterID: UInt64, memberID: NodeID)? {
-        let bytes: [UInt8]?
-        do throws(WALError) {
-            bytes = try WriteAheadLog.identity(in: logDirectory, fileSystem)
-        } catch {
-            throw ConfigurationError(error, in: self)
-        }
-        guard let bytes else { return nil }
+    func logIdentity() throws(WALError) -> MemberIdentity? {
+        guard let bytes = try WriteAheadLog.identity(in: logDirectory, fileSystem) else { return nil }
         guard let identity = MemberIdentity(bytes: bytes) else {
-            throw ConfigurationError(WALError.foreign(segment: 1, expected: [], found: bytes), in: self)
+            throw .foreign(segment: 1, expected: [], found: bytes)
         }
-        return (identity.clusterID, identity.id)
+        return identity
     }
 
     /// Opens the state; nil where the directory is empty. Half of a member's data is refused before the other half is
     /// made anew.
-    package func openMachine() throws -> KeyValueMachine? {
+    package func openMachine(hasLog: Bool) throws -> KeyValueMachine? {
+        let machine: KeyValueMachine?
         do {
-            return try openWholeMachine()
-        } catch let error as ConfigurationError {
-            throw error
-        } catch let failure as EngineMoveFailure {
-            throw ConfigurationError(
-                "the state in \(root) cannot be opened: \(failure). It is as it was: a start with --engine "
-                    + "\(failure.from) goes on with it")
+            machine = try hasLog ? openState() : openStateIfAny()
         } catch {
-            throw ConfigurationError(
-                "the state in \(root) cannot be opened: \(error). Nothing was changed; restore it from a copy, or "
-                    + "remove the member from the cluster and add it again with an empty directory")
+            throw refusal(ofState: error)
         }
+        guard let machine, !hasLog else { return machine }
+        // A first start that was cut off leaves the log's directory, and a state that has applied nothing.
+        guard machine.applied == machine.origin, fileSystem.exists(logDirectory) else { throw missingLog }
+        return machine
     }
 
-    private func openWholeMachine() throws -> KeyValueMachine? {
-        let hasLog = try holdsLog()
-        if try engines.holdsState(), let machine = try KeyValueMachine(engines: engines) {
-            // A first start that was cut off leaves the log's directory, and a state that has applied nothing.
-            let isNewborn = machine.applied == machine.origin && fileSystem.exists(logDirectory)
-            guard hasLog || isNewborn else {
-                throw ConfigurationError(
-                    "the data directory \(root) holds a state without its log: \(logDirectory) "
-                        + "was removed or is empty. If the log is elsewhere, say where with --wal-dir; or restore it "
-                        + "from a copy, or remove the member from the cluster and add it again with an empty directory")
-            }
-            return machine
-        }
-        guard !hasLog else {
-            throw ConfigurationError(
-                "the data directory \(root) holds a log without its state: a part of it was "
-                    + "removed. Restore it from a copy, or remove the member from the cluster and add it again with an "
-                    + "empty directory")
-        }
-        return nil
+    /// Opens a state that must exist.
+    func openState() throws -> KeyValueMachine {
+        if let machine = try openStateIfAny() { return machine }
+        throw EngineError.corrupt("the directory holds a log without its state: a part of it was removed")
+    }
+
+    private func openStateIfAny() throws -> KeyValueMachine? {
+        if let cause = Restart.cause, cause.verdict == .damaged { throw EngineError.corrupt(cause.reason) }
+        guard try engines.holdsState() else { return nil }
+        return try Restart.whileVerifying { try KeyValueMachine(engines: engines, isSuspect: Restart.cause != nil) }
     }
 
     /// Makes the first state of a new cluster, in an empty directory.
@@ -220,9 +217,6 @@ package struct DataDirectory: Sendable {
     }
 
     private var forcedPath: String { "\(root)/member/forced" }
-
-    /// A disk of its own for the log has other things at its top.
-    private func holdsLog() throws -> Bool { try logIdentity() != nil }
 }
 
 extension ConfigurationError {
@@ -230,25 +224,44 @@ extension ConfigurationError {
         self.init(
             "the data directory \(root) cannot be used: \(error.operation) of \(error.path) failed: \(error.reason)")
     }
+}
 
-    /// Why the log cannot be opened, and what to do.
-    init(_ error: WALError, in directory: DataDirectory) {
-        let log = directory.logDirectory
-        let sentence =
-            switch error {
-            case .foreign:
-                "the log in \(log) belongs to another member or cluster; use its own --data-dir, or the --name, "
-                    + "--initial-cluster and --initial-cluster-token it was made with"
-            case .corrupt(let segment, let offset, let reason):
-                "the log in \(log) is damaged: segment \(segment), offset \(offset): \(reason). Nothing was changed; "
-                    + "restore it from a copy, or remove the member from the cluster and add it again with an empty "
-                    + "directory"
-            case .missingSegment(let segment):
-                "segment \(segment) of the log in \(log) is missing; restore it from a copy, or remove the member from "
-                    + "the cluster and add it again with an empty directory"
-            default: "the log in \(log) cannot be opened: \(error)"
+// Why a start is refused, what the operator can do, and what that costs.
+extension DataDirectory {
+    private static let noHelp = "Nothing was changed, and this member knows no other one that could repair it"
+    private static let withoutLog =
+        "--force-new-cluster goes on alone with the state, and loses the writes that only the log had, usually those "
+        + "of the last second"
+
+    var missingLog: ConfigurationError {
+        ConfigurationError(
+            "the data directory \(root) holds a state without its log: \(logDirectory) was removed or is empty. If the "
+                + "log is elsewhere, say where with --wal-dir. \(Self.noHelp). \(Self.withoutLog)")
+    }
+
+    func refusal(ofLog error: any Error) -> ConfigurationError {
+        if case WALError.foreign = error {
+            return ConfigurationError(
+                "the log in \(logDirectory) belongs to another member or cluster; use its own --data-dir, or the "
+                    + "--name, --initial-cluster and --initial-cluster-token it was made with")
+        }
+        guard let damage = logDamage(in: error) else {
+            return ConfigurationError("the log in \(logDirectory) cannot be opened: \(error)")
+        }
+        return ConfigurationError(
+            "the log in \(logDirectory) is damaged: \(damage). \(Self.noHelp). \(Self.withoutLog)")
+    }
+
+    func refusal(ofState error: any Error) -> ConfigurationError {
+        let advice =
+            if let move = error as? EngineMoveFailure {
+                "It is as it was: a start with --engine \(move.from) goes on with it"
+            } else if KeyValueMachine.isDamage(error) {
+                "\(Self.noHelp). martlet snapshot restore brings back a backup; the writes since then are lost"
+            } else {
+                "Nothing was changed"
             }
-        self.init(sentence)
+        return ConfigurationError("the state in \(root) cannot be opened: \(error). \(advice)")
     }
 }
 

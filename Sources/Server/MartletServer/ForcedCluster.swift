@@ -1,5 +1,6 @@
 import Encodings
 import Logging
+import MVCC
 import RaftCore
 import RaftRuntime
 import Replica
@@ -19,11 +20,9 @@ struct ForcedCluster {
         let before = machine.membership
         // It has no state yet: there is nothing to go on with.
         guard !before.members.isEmpty else { return }
-        let tail = try LogTail(
-            behind: machine.applied, bornAt: machine.origin, in: directory.logDirectory, directory.fileSystem,
-            identity: MemberIdentity(clusterID: start.clusterID, id: own))
+        let tail = try tail(of: start)
         let isAlone = before.members.map(\.id) == [own] && !tail.entries.contains { $0.kind == .configuration }
-        guard !isAlone else { return try directory.noteForced(true) }
+        guard !isAlone || tail.hasLoss else { return try directory.noteForced(true) }
         let others = before.members.filter { $0.id != own }.map { $0.name.isEmpty ? hex($0.id.rawValue) : $0.name }
         guard !directory.isForced else {
             logger.warning(
@@ -35,6 +34,11 @@ struct ForcedCluster {
             return
         }
         try machine.goOnAlone(as: own, with: tail)
+        if tail.hasLoss {
+            try directory.logReplacement.order(HardState(term: tail.nextPlace.term))
+            let revision = try machine.view.store.revision.rawValue
+            logger.warning("--force-new-cluster: the log was damaged; all writes after revision \(revision) are lost")
+        }
         try directory.noteForced(true)
         logger.warning(
             """
@@ -45,5 +49,23 @@ struct ForcedCluster {
                 "removed": "\(others.joined(separator: ","))", "applied-index": "\(machine.applied.index.rawValue)",
                 "entries-without-a-majority": "\(tail.entries.count)",
             ])
+    }
+
+    private func tail(of start: MemberStart) throws -> LogTail {
+        func read() throws -> LogTail {
+            try LogTail(
+                behind: start.machine.applied, bornAt: start.machine.origin, in: directory.logDirectory,
+                directory.fileSystem, identity: MemberIdentity(clusterID: start.clusterID, id: start.memberID))
+        }
+        do {
+            return try read()
+        } catch {
+            // A flag that was left standing does not accept a later loss.
+            let mayReplace = !directory.isForced || start.machine.configuration.voters != [start.memberID]
+            guard mayReplace, let damage = logDamage(in: error) else { throw directory.refusal(ofLog: error) }
+            if directory.isForced { logger.log(.logReplaced(damage)) }
+            try directory.logReplacement.order(HardState(loss: .unknown))
+            return try read()
+        }
     }
 }

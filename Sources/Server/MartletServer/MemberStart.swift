@@ -4,13 +4,13 @@ import MartletConfiguration
 import Membership
 import PeerTransport
 import RaftCore
+import RaftRuntime
 import Replica
-import WriteAheadLog
 
 /// What a member starts with: its state, who it is, and where the others are.
 ///
 /// Who it is stands in its data directory, as soon as there is a log there: every segment's header names cluster and
-/// member (a file of its own could contradict it). The flags say it only on the first start; they could not later: a
+/// member. The flags say it only on the first start; they could not later: a
 /// member's id is made of the peer URLs that it had when it was added, and of the time. So once there is data, the
 /// flags of the first start mean nothing, as in etcd: units and manifests are written anew with each member that comes
 /// or goes, and others drop them.
@@ -21,23 +21,36 @@ struct MemberStart {
     /// For a member that has not got the cluster's state yet.
     var hints: [PeerAddress] = []
     var names: [NodeID: String] = [:]
+    /// Whether the directory is a copy, which may be an old one.
+    let isCopy: Bool
 
-    init(_ directory: DataDirectory, _ configuration: ServerConfiguration, _ join: any ClusterFinding) throws {
-        let identity = try directory.logIdentity()
-        if let machine = try directory.openMachine() {
+    init(
+        _ directory: DataDirectory, _ configuration: ServerConfiguration, _ join: any ClusterFinding,
+        logger: Logger = Logger(label: "martlet")
+    ) throws {
+        let opened = try DirectoryRepair(
+            directory, goesOnAlone: configuration.forceNewCluster && !directory.isForced, logger: logger)
+        let identity = opened.identity
+        isCopy = opened.isCopy
+        if let machine = opened.machine {
             self.machine = machine
             do {
                 let view = try machine.view
                 clusterID = view.clusterID
-                if view.members.isEmpty {
+                if view.members.isEmpty, let identity, !opened.peers.isEmpty {
+                    // It has lost its state, and waits for the cluster's.
+                    memberID = identity.id
+                    hints = opened.peers.map { PeerAddress(node: NodeID($0.id), endpoints: $0.endpoints) }
+                    for peer in opened.peers { names[NodeID(peer.id)] = peer.name }
+                } else if view.members.isEmpty {
                     // It has begun to join, and waits for the state.
-                    let found = try Self.joined(view.clusterID, identity?.memberID, configuration, join)
+                    let found = try Self.joined(view.clusterID, identity?.id, configuration, join)
                     memberID = NodeID(found.own.id)
                     hints = found.addresses
                     names = found.names(own: configuration.name)
                 } else {
                     memberID =
-                        try identity?.memberID
+                        try identity?.id
                         ?? Self.unloggedMember(view, configuration, join, isRestored: machine.restoration != nil)
                     try Self.check(memberID, view, machine.membership, configuration)
                 }

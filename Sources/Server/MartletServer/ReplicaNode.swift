@@ -27,6 +27,7 @@ struct ReplicaNode: Sendable {
     let hashes = HashService()
     let timeouts: TimeoutCauses
     let clusterID: UInt64
+    let directoryID: DirectoryID
     let options: NodeOptions
     // What the state machine tells of itself. It belongs to the node's threads.
     let watchFeed: WatchFeed
@@ -56,7 +57,9 @@ struct ReplicaNode: Sendable {
         var transportOptions = NIOPeerTransportOptions(
             node: start.memberID, cluster: view.clusterID, listenAddresses: [], seed: .random(in: 0 ... .max),
             log: logger.ofTransport)
-        transportOptions.know(roster, try directory.openRegister(), signals)
+        let register = try directory.openRegister()
+        directoryID = register.own
+        transportOptions.know(roster, register, signals)
         transportOptions.configureHTTP = { [hashes, runningHashes] in
             try PeerRoutes(roster: roster, hashes: hashes, runningHashes: runningHashes).configure($0)
         }
@@ -90,15 +93,16 @@ struct ReplicaNode: Sendable {
             logger.log(leaderBefore: before, status) { roster.name(of: $0) }
         }
         environment.runInBackground = { work in SystemThread.start(name: "wal-fill", work) }
+        environment.replacesDamagedLog = machine.configuration.allVoters != [start.memberID]
+        environment.isCopy = start.isCopy && environment.replacesDamagedLog
+        environment.diskChanged = { logger.log($0) }
         nonisolated(unsafe) let handedOver = machine
         do {
             node = try RaftNode(options: options, machine: handedOver, environment: environment)
-        } catch let error as WALError {
-            throw ConfigurationError(error, in: directory)
         } catch let refusal as ThreadRefusal {
             throw ConfigurationError("the member cannot start: \(refusal)")
-        } catch let failure as NodeFailure {
-            throw ConfigurationError("the data directory \(configuration.dataDirectory) cannot be used: \(failure)")
+        } catch let error where error is WALError || error is NodeFailure {
+            throw directory.refusal(ofLog: error)
         }
         node.recovery.warnOfTornTail(logger)
         logger.info(
@@ -120,6 +124,14 @@ struct ReplicaNode: Sendable {
         options.snapshotCount = configuration.snapshotCount
         options.catchUpEntries = configuration.snapshotCatchUpEntries
         options.requestTimeoutNanoseconds = 5_000_000_000 + 2 * configuration.electionTimeoutNanoseconds
+        options.suspectsEarly = true
+        options.outlastsDiskFaults = true
+        // In a small container, full buffers must leave room for everything else.
+        let share = MemoryLimit.bytes / 32
+        options.flushBytes = min(options.flushBytes, share)
+        options.unflushedBytesMax = min(options.unflushedBytesMax, 2 * share)
+        options.entryCacheBytes = min(options.entryCacheBytes, share)
+        options.unwrittenBytesMax = min(options.unwrittenBytesMax, 2 * share)
         return options
     }
 }
@@ -133,7 +145,11 @@ extension NIOPeerTransportOptions {
     fileprivate mutating func know(_ roster: MemberRoster, _ register: DirectoryRegister, _ signals: StopSignals) {
         limits.acceptedConnections = min(limits.acceptedConnections, DescriptorLimit.forMembers)
         directory = register.own
-        recognise = { register.recognise($0, $1) }
+        recognise = { peer, directory in
+            let recognition = register.recognise(peer, directory)
+            if recognition == .known { roster.meet(peer) }
+            return recognition
+        }
         disowned = { peer in
             signals.fail(
                 NodeFailure(

@@ -52,6 +52,7 @@ package final class Server: Sendable {
     private let autopilot: Autopilot
     private let changes: MemberChanges
     private let discovery: Discovery
+    private let threads: [BackgroundThread]
 
     /// How long open calls may go on after the server was asked to stop.
     private static let drainTime = TimeAmount.seconds(5)
@@ -70,6 +71,10 @@ package final class Server: Sendable {
         let handler = try ServerLogHandler(configuration: configuration)
         let logger = Logger(label: "martlet") { _ in handler }
         for warning in configuration.warnings { logger.warning("\(warning)") }
+        Restart.prepare()
+        if let cause = Restart.cause {
+            logger.error("the member has restarted to verify its data", metadata: ["reason": "\(cause.reason)"])
+        }
         let signals = StopSignals()
         signals.endStart(logger)
         let descriptorsMax = try DescriptorLimit.raise(logger)
@@ -87,6 +92,8 @@ package final class Server: Sendable {
             handler.reopenFiles(logger)
             server.store.security.audit?.reopen()
         })
+        if case .failure(let failure) = reason, failure.part != .membership { Restart.now(because: "\(failure)") }
+        Restart.forbid()
         ServiceManager.isStopping()
         switch reason {
         case .signal(let number):
@@ -149,17 +156,20 @@ package final class Server: Sendable {
             configuration, logger: logger, peerSockets: sockets.peers, security: security)
         let start: MemberStart
         do {
-            finder.identity = try directory.logIdentity()
+            finder.identity = (try? directory.logIdentity()).map { ($0.clusterID, $0.id) }
             start = try MemberStart(
                 directory, configuration,
                 ProbedClusterFinder(
-                    finder: finder, configuration: configuration, sockets: sockets, connections: connections))
+                    finder: finder, configuration: configuration, sockets: sockets, connections: connections),
+                logger: logger)
         } catch {
             directory.removeIfNew()
             throw error
         }
         try storeSecurity.audit?.start(in: configuration.dataDirectory)
         try ForcedCluster(directory: directory, logger: logger).prepare(start, isAsked: configuration.forceNewCluster)
+        // If a restart has found nothing to repair, another one will not help with the same failure.
+        Restart.allow(after: Restart.cause == nil || directory.logReplacement.isOrdered ? .zero : .seconds(10))
         let replica = try ReplicaNode(
             start, in: directory, configuration, peerSockets: sockets.peers, security: security, signals: signals,
             logger: logger)
@@ -217,10 +227,30 @@ package final class Server: Sendable {
             replica.node.stop()
             throw error
         }
+        threads = Self.startThreads(directory, replica, store, configuration, logger)
         certificates.start(on: group.next())
         compactor?.start()
         autopilot.start()
         discovery.start()
+    }
+
+    private static func startThreads(
+        _ directory: DataDirectory, _ replica: ReplicaNode, _ store: LocalStore, _ configuration: ServerConfiguration,
+        _ logger: Logger
+    ) -> [BackgroundThread] {
+        var upkeep = DirectoryUpkeep(directory, replica)
+        upkeep.look()
+        let upkeeping = BackgroundThread(name: "upkeep") { [first = upkeep] thread in
+            var upkeep = first
+            while thread.sleep(for: .milliseconds(store.isMemoryLow ? 1_000 : 100)) {
+                store.watchMemory(logger)
+                upkeep.look()
+            }
+        }
+        guard configuration.scrubPercent > 0 else { return [upkeeping] }
+        let scrubber = Scrubber(
+            node: replica.node, engines: directory.engines, percent: configuration.scrubPercent, logger: logger)
+        return [upkeeping, BackgroundThread(name: "scrub", scrubber.run)]
     }
 
     /// Tells the cluster our name and addresses, and people when requests are answered.
@@ -332,6 +362,7 @@ package final class Server: Sendable {
 
     /// - Parameter deadline: for those who still wait.
     func stop(by deadline: NIODeadline) {
+        for thread in threads { thread.stop() }
         space.stop()
         corruption.stop()
         autopilot.stop()
@@ -370,11 +401,21 @@ extension LocalStore {
             limits: .init(
                 requestBytesMax: configuration.maxRequestBytes, transactionOperationsMax: configuration.maxTxnOps,
                 quotaBytes: configuration.quotaBytes,
-                leaseTTLMin: Int64((leaseNanoseconds + 999_999_999) / 1_000_000_000)),
+                leaseTTLMin: Int64((leaseNanoseconds + 999_999_999) / 1_000_000_000),
+                waitingBytesMax: min(128 << 20, MemoryLimit.bytes / 8)),
             eventLoops: eventLoops, workers: workers, sizes: StateSizes(growth: replica.growth, stateSize),
             leaseClock: replica.leaseClock, timeouts: replica.timeouts, batches: FlushedTogether(),
             watching: .init(feed: replica.watchFeed, encoder: EtcdEventEncoder(), options: watchOptions),
             authorization: replica.authorization, security: security)
+    }
+
+    fileprivate func watchMemory(_ logger: Logger) {
+        guard MemoryLimit.isLow != isMemoryLow else { return }
+        isMemoryLow.toggle()
+        guard isMemoryLow else { return logger.notice("there is enough memory again") }
+        logger.error(
+            "memory is running out: new requests are refused, open watches and leases go on",
+            metadata: ["used-bytes": "\(MemoryLimit.usedBytes)", "limit-bytes": "\(MemoryLimit.bytes)"])
     }
 }
 

@@ -53,7 +53,7 @@ package struct HealthRoutes: Sendable {
     ) {
         guard let store else { return done(Self.isWithoutCluster) }
         let excluded = Set(request.queryValues("exclude"))
-        if let alarm = store.cluster.alarms.first(where: { !excluded.contains($0.kind.name) }) {
+        if let alarm = store.alarms.first(where: { !excluded.contains($0.kind.name) }) {
             return done("ALARM \(alarm.kind.name)")
         }
         let isSerializable = request.queryValues("serializable").first == "true"

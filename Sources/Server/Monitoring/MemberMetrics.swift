@@ -16,7 +16,7 @@ package enum MemberMetrics {
             MetricFamily(
                 .gauge, "etcd_debugging_server_alarms", "Alarms that are raised, by member and kind.",
                 samples: {
-                    store.cluster.alarms.map {
+                    store.alarms.map {
                         .init([("server_id", hex($0.member)), ("alarm_type", $0.kind.name)], 1)
                     }
                 })
@@ -72,6 +72,12 @@ package enum MemberMetrics {
                 .gauge, "etcd_server_id",
                 "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.",
                 samples: { [.init([("server_id", hex(store.memberID.rawValue))], 1)] }),
+            MetricFamily(.gauge, "martlet_repairing", "1 while this member fetches what its disk has lost.") {
+                store.status.loss == nil ? 0 : 1
+            },
+            MetricFamily(.gauge, "martlet_memory_low", "1 while this member refuses new work for lack of memory.") {
+                store.isMemoryLow ? 1 : 0
+            },
             MetricFamily(
                 .gauge, "martlet_version", "Which version of Martlet is running.",
                 samples: { [.init([("version", MartletVersion.martlet)], 1)] }),

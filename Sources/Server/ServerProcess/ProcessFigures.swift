@@ -51,10 +51,10 @@ package struct ProcessFigures: Sendable {
     }()
 
     /// Reads a file of /proc. Such files are small, but report no size.
-    private static func text(_ path: String) -> String? {
+    static func text(_ path: String, bytesMax: Int = 64 << 10) -> String? {
         guard let file = fopen(path, "re") else { return nil }
         defer { fclose(file) }
-        var bytes = [UInt8](repeating: 0, count: 64 << 10)
+        var bytes = [UInt8](repeating: 0, count: bytesMax)
         let count = fread(&bytes, 1, bytes.count, file)
         return String(decoding: bytes[..<count], as: UTF8.self)
     }

@@ -53,7 +53,7 @@ extension StoreClient {
         case nil: break
         }
         // A comparison is expensive, so it counts as a request of its own.
-        if let refusal = admit(caller) { return done(.failure(refusal)) }
+        if let refusal = admit(caller, isNewWork: false) { return done(.failure(refusal)) }
         let answer = eventLoop.makePromise(of: KnownLogins.Answer.self)
         shared.logins[mark] = .compared(answer.futureResult)
         authenticate(name, password: password, as: caller) { [shared] result in

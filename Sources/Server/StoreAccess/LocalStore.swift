@@ -17,8 +17,14 @@ package final class LocalStore: Sendable {
         package var quotaBytes: Int?
         /// What is granted at least, in seconds.
         package var leaseTTLMin: Int64
+        /// The size of the clients' writes that may wait for their answers.
+        package var waitingBytesMax: Int
 
-        package init(requestBytesMax: Int, transactionOperationsMax: Int, quotaBytes: Int?, leaseTTLMin: Int64) {
+        package init(
+            requestBytesMax: Int, transactionOperationsMax: Int, quotaBytes: Int?, leaseTTLMin: Int64,
+            waitingBytesMax: Int
+        ) {
+            self.waitingBytesMax = waitingBytesMax
             self.requestBytesMax = requestBytesMax
             self.transactionOperationsMax = transactionOperationsMax
             self.quotaBytes = quotaBytes
@@ -56,7 +62,8 @@ package final class LocalStore: Sendable {
         let watching: Watching
         let authorization: CurrentAuthorization
         let security: Security
-        let clientLoad = ClientLoad()
+        let clientLoad: ClientLoad
+        let isMemoryLow = Atomic(false)
         let logins = KnownLogins()
 
         init(
@@ -67,6 +74,7 @@ package final class LocalStore: Sendable {
             self.node = node
             self.limits = limits
             self.sizes = sizes
+            clientLoad = ClientLoad(totalMax: max(limits.waitingBytesMax, 2 * limits.requestBytesMax))
             space = SpaceQuota(bytesMax: limits.quotaBytes)
             self.leaseClock = leaseClock
             self.timeouts = timeouts
@@ -144,6 +152,20 @@ package final class LocalStore: Sendable {
     /// Whether this member is a voter: learners, and members that are joining, serve little.
     package var isVoter: Bool { node.published.isFull.load(ordering: .relaxed) }
     package var cluster: ClusterView { ClusterView(node.published.view) }
+
+    /// The cluster's alarms, and NOSPACE for this member while its disk refuses writes. That one is not replicated: it
+    /// would stop the writes of the whole cluster (decision 0037).
+    package var alarms: [Alarm] {
+        let (raised, own) = (node.published.view.alarms, Alarm(.noSpace, member: memberID.rawValue))
+        return status.diskFault == nil || raised.contains(own) ? raised : (raised + [own]).sorted()
+    }
+
+    /// While this is set, new work is refused.
+    package var isMemoryLow: Bool {
+        get { shared.isMemoryLow.load(ordering: .relaxed) }
+        set { shared.isMemoryLow.store(newValue, ordering: .relaxed) }
+    }
+
     /// How long the cluster may take to decide something.
     package var requestTimeout: TimeAmount {
         .nanoseconds(Int64(clamping: node.options.requestTimeoutNanoseconds))
@@ -156,7 +178,7 @@ package final class LocalStore: Sendable {
         lease.deadline.milliseconds(since: shared.leaseClock.estimate)
     }
 
-    /// This member's own data is wrong: it stops.
+    /// This member's own data is wrong: it restarts to repair it, or stops.
     package func fail(_ reason: String) { node.fail(NodeFailure(part: .engine, reason: reason)) }
 
     // MARK: Figures

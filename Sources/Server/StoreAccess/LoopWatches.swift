@@ -95,7 +95,7 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
         _ request: WatchRequest, on stream: WatchStream, as caller: Caller, isCounted: Bool = true
     ) throws(StoreError) {
         let view = client.view(as: caller)
-        if isCounted { try view.requester?.admit() }
+        if isCounted, let refusal = client.admit(caller, isNewWork: true) { throw refusal }
         // That a start is none is said first, as in etcd.
         guard request.start.rawValue >= 0 else { return loop.create(request, on: stream) }
         try view.read(AuditAction("watch", request.range)) { $0.mayRead(request.range) }

@@ -82,8 +82,10 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
 
     /// Counts a client's request against the limits. A port calls it once for each request, before the handler, so that
     /// a request of several steps is not cut off in the middle.
+    /// - Parameter isNewWork: false for requests that keep up or end earlier work. They pass when memory is low.
     /// - Returns: nil if the request may go on.
-    package func admit(_ caller: Caller) -> StoreError? {
+    package func admit(_ caller: Caller, isNewWork: @autoclosure () -> Bool) -> StoreError? {
+        if shared.isMemoryLow.load(ordering: .relaxed), isNewWork() { return .lowMemory }
         do throws(StoreError) {
             try requester(caller)?.admit()
             return nil

@@ -15,13 +15,25 @@ struct Journal {
     private let file: any File
     private var nextSequence: UInt64
     private(set) var bytes: Int
+    /// After a failed write, the file has unknown bytes behind the last record.
+    var hasFailed = false
 
     // MARK: Writing
 
     /// Appends a record. It is durable when this returns.
     mutating func append(_ finished: [UInt8]) throws(EngineError) {
-        try write(finished)
+        if hasFailed {
+            try Self.io { () throws(FileError) in
+                try file.truncate(to: bytes)
+                try file.synchronize()
+            }
+        }
+        hasFailed = true
+        var extended = self
+        try extended.write(finished)
         try Self.io { () throws(FileError) in try file.synchronize() }
+        self = extended
+        hasFailed = false
     }
 
     private mutating func write(_ finished: [UInt8]) throws(EngineError) {
@@ -209,7 +221,7 @@ struct Journal {
             throw .corrupt("\(path): its first bytes are damaged")
         }
         guard number(16) == formatVersion else {
-            throw .corrupt(
+            throw .unusable(
                 "\(path) is in format \(number(16)) of the engine memory, and this version knows \(formatVersion)")
         }
     }

@@ -19,8 +19,6 @@ package final class JournalEngine: StorageEngine {
     private struct State {
         /// Nil after `close()`.
         var journal: Journal?
-        /// Why no more commits are possible. After a failed write, the content of the file is unknown.
-        var failure: EngineError?
         /// The journal is not rewritten before it is longer than this.
         var rewriteAt = 0
     }
@@ -70,14 +68,8 @@ package final class JournalEngine: StorageEngine {
         let bytes = try record.finish()
         let result: Result<Void, EngineError> = state.withLock { state in
             Result { () throws(EngineError) in
-                if let failure = state.failure { throw failure }
                 guard state.journal != nil else { throw .io("the engine is closed") }
-                do throws(EngineError) {
-                    try state.journal?.append(bytes)
-                } catch {
-                    state.failure = error
-                    throw error
-                }
+                try state.journal?.append(bytes)
                 try apply(memory)
                 rewriteIfLong(&state)
             }

@@ -10,9 +10,13 @@ import StorageEngine
     private var rowValue = unsafe MDB_val()
     /// At either end, LMDB's cursors stay on a row. These must be at no row.
     private var isPlaced = false
+    private let isIntact: LMDBEngine.RowCheck?
+    /// A longer value has pages of its own, which a count or a search must not read.
+    private static let checkedValueBytesMax = 2_048
 
     init(_ snapshot: LMDBSnapshot, _ table: Table) {
         self.snapshot = snapshot
+        unsafe isIntact = unsafe table == .versions ? snapshot.environment.isVersionIntact : nil
         unsafe cursor = unsafe snapshot.openCursor(table)
     }
 
@@ -22,7 +26,13 @@ import StorageEngine
         // LMDB does not accept an empty key. Every key comes after it, so go to the first.
         if unsafe key.isEmpty { return move(MDB_FIRST) }
         unsafe rowKey = unsafe MDB_val(key)
-        return move(MDB_SET_RANGE)
+        let isFound = move(MDB_SET_RANGE)
+        guard unsafe isIntact != nil else { return isFound }
+        // A search that a damaged key has misled ends beside that key, or between rows that do not enclose its own.
+        if isFound, unsafe compareKeys(rowKey.bytes, key) < 0 { snapshot.environment.stop(MDB_CORRUPTED) }
+        guard move(isFound ? MDB_PREV : MDB_LAST) else { return move(MDB_FIRST) }
+        if unsafe compareKeys(rowKey.bytes, key) >= 0 { snapshot.environment.stop(MDB_CORRUPTED) }
+        return move(MDB_NEXT)
     }
 
     func seekBefore(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -45,6 +55,9 @@ import StorageEngine
         if isPlaced {
             unsafe snapshot.environment.check(rowKey, before: snapshot.usedEnd)
             unsafe snapshot.environment.check(rowValue, before: snapshot.usedEnd)
+            if unsafe rowValue.mv_size <= Self.checkedValueBytesMax, unsafe isIntact?(key, value) == false {
+                LMDBDamage.stop(snapshot.environment.path + "/data.mdb", "a row does not match its checksum")
+            }
             return true
         }
         if code == MDB_NOTFOUND { return false }

@@ -1,4 +1,5 @@
 import CLMDB
+import CProcess
 import Synchronization
 
 #if canImport(Glibc)
@@ -7,33 +8,17 @@ import Synchronization
     import Musl
 #endif
 
-/// Stops the process when a damaged file, or a failing disk, is noticed after the file was opened.
+/// Ends this run of the program when a damaged file, or a failing disk, is noticed after the file was opened.
 ///
-/// It prints one line that says which file is damaged and what to do, and exits with status 1.
+/// A server restarts, to repair itself (decision 0036). Otherwise the process prints one line that says which file is
+/// damaged, and exits with status 1.
 ///
 /// Reads cannot throw, and any answer would be wrong. A crash would be worse: its backtrace names functions of LMDB
 /// instead of the cause, and a core dump would contain the data.
 enum LMDBDamage {
-    static func message(_ path: String, _ what: String) -> String {
-        "Error: the state in \(path) is damaged: \(what). The member stops at once; check the disk, then restore the "
-            + "member from a copy, or remove it from the cluster and add it again with an empty directory\n"
-    }
+    private static func message(_ path: String, _ what: String) -> String { "the state in \(path) is damaged: \(what)" }
 
-    static func stop(_ path: String, _ what: String) -> Never {
-        let text = Array(message(path, what).utf8)
-        unsafe text.withUnsafeBytes { unsafe writeAll($0) }
-        _exit(1)
-    }
-
-    /// Safe in a signal handler.
-    fileprivate static func writeAll(_ text: UnsafeRawBufferPointer) {
-        var done = 0
-        while done < text.count {
-            let written = unsafe write(2, text.baseAddress! + done, text.count - done)
-            if written <= 0 { return }
-            done += written
-        }
-    }
+    static func stop(_ path: String, _ what: String) -> Never { unsafe martlet_restart_or_exit(message(path, what)) }
 
     /// Replaces LMDB's handler for failed assertions, which would abort the process.
     static func setAssertionHandler(_ environment: OpaquePointer) {
@@ -49,8 +34,7 @@ enum LMDBDamage {
     // MARK: SIGBUS
 
     // SIGBUS is raised when a page of a mapped file is read that the disk cannot deliver, or that lies behind the end
-    // of the file. A stray write into the map raises SIGSEGV instead. That is a bug in our code, so the process may
-    // crash.
+    // of the file.
 
     private static let mapsMax = 64
 
@@ -74,7 +58,7 @@ enum LMDBDamage {
                 unsafe text = unsafe known
             } else {
                 let reason = "its file cannot be read (SIGBUS): it is cut short, or the disk fails"
-                let line = Array(message(path, reason).utf8)
+                let line = Array(message(path, reason).utf8) + [0]
                 let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: line.count, alignment: 1)
                 unsafe copy.copyBytes(from: line)
                 unsafe text = UnsafeRawBufferPointer(copy)
@@ -120,8 +104,7 @@ enum LMDBDamage {
         while place < mapsMax {
             let map = unsafe maps[place]
             if map.base != 0, address &- map.base < map.bytes {
-                unsafe writeAll(map.text)
-                _exit(1)
+                unsafe martlet_restart_or_exit(map.text.baseAddress!.assumingMemoryBound(to: CChar.self))
             }
             place += 1
         }

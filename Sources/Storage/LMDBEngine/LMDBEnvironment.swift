@@ -49,6 +49,7 @@ import Synchronization
     /// The address of the mapped file, and the size of its pages.
     let mapBase: UInt
     let pageBytes: UInt
+    let isVersionIntact: LMDBEngine.RowCheck?
     private let tables: InlineArray<5, MDB_dbi>
     private let state: Mutex<State>
 
@@ -67,6 +68,7 @@ import Synchronization
                 let map = unsafe try LMDBEnvironment.findMap(environment, path)
                 LMDBDamage.register(base: map.base, bytes: map.bytes, path: path + "/data.mdb")
                 self.path = path
+                unsafe isVersionIntact = unsafe options.isVersionIntact
                 mapBase = map.base
                 pageBytes = UInt(map.pageBytes)
                 unsafe handle = unsafe environment
@@ -353,7 +355,7 @@ import Synchronization
         if code == MDB_NOTFOUND { throw .corrupt("\(path) is an LMDB environment, but not of this store") }
         try LMDBFailure.check(code, path)
         guard version == formatVersion else {
-            throw .corrupt("\(path) is in format \(version.map { "\($0)" } ?? "?"), not \(formatVersion)")
+            throw .unusable("\(path) is in format \(version.map { "\($0)" } ?? "?"), not \(formatVersion)")
         }
     }
 }

@@ -20,7 +20,8 @@ enum LMDBFailure {
         case MDB_MAP_FULL, ENOSPC, EDQUOT, EFBIG: return .full(message)
         case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_INVALID, MDB_VERSION_MISMATCH, MDB_INCOMPATIBLE:
             return .corrupt(message)
-        default: return .io(message)
+        // LMDB's own codes are negative. Repeating does not help with any of them.
+        default: return code < 0 ? .unusable(message) : .io(message)
         }
     }
 

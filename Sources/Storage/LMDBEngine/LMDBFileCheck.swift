@@ -225,7 +225,9 @@ import StorageEngine
             if got > 0 {
                 done += got
             } else if got == 0 || errno != EINTR {
-                throw .io("\(path): \(LMDBFailure.text(got == 0 ? EIO : errno))")
+                // What the disk cannot deliver is as lost as what it delivers wrongly.
+                let code = got == 0 ? EIO : errno
+                throw code == EIO ? .corrupt("\(path): \(LMDBFailure.text(code))") : LMDBFailure.error(code, path)
             }
         }
     }

@@ -66,7 +66,11 @@ import Synchronization
     func write(_ batch: RocksDBBatch) throws(EngineError) {
         var message: UnsafeMutablePointer<CChar>? = nil
         unsafe rocksdb_write(handle, synced, batch.handle, &message)
-        if let text = unsafe RocksDBDatabase.take(message) { throw RocksDBFailure.error(text, "\(path): a commit") }
+        guard let text = unsafe RocksDBDatabase.take(message) else { return }
+        let error = RocksDBFailure.error(text, "\(path): a commit")
+        // RocksDB recovers by itself from a full disk, but refuses all writes after other errors.
+        if case .io(let reason) = error { throw .unusable(reason) }
+        throw error
     }
 
     /// The size on disk, and the part that has live data. RocksDB knows the second only approximately: deleted rows

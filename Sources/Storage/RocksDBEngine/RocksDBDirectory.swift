@@ -34,7 +34,7 @@ struct RocksDBDirectory {
         guard words.count == 2, words[0] == "rocksdb", let version = Int(words[1]) else {
             throw .corrupt("\(path): its file \(Self.markName) does not say \"rocksdb \(Self.formatVersion)\"")
         }
-        throw .corrupt(
+        throw .unusable(
             "\(path) is in format \(version) of the engine rocksdb, and this version knows \(Self.formatVersion)")
     }
 

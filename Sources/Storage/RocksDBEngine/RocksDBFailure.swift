@@ -1,10 +1,5 @@
+import CProcess
 import StorageEngine
-
-#if canImport(Glibc)
-    import Glibc
-#else
-    import Musl
-#endif
 
 /// Converts RocksDB's messages to engine errors. A message begins with the kind of its status.
 enum RocksDBFailure {
@@ -23,23 +18,9 @@ enum RocksDBFailure {
         return .io(text)
     }
 
-    /// Stops the process when a read finds damage.
-    ///
-    /// The methods that read cannot throw, and any answer would be wrong. It prints one line that says which directory
-    /// is damaged and what to do, and exits with status 1.
+    /// Restarts or ends the process when a read finds damage. The methods that read cannot throw, and any answer would
+    /// be wrong.
     static func stop(_ path: String, _ what: String) -> Never {
-        let text =
-            "Error: the state in \(path) is damaged: \(what). The member stops at once; check the disk, then restore "
-            + "the member from a copy, or remove it from the cluster and add it again with an empty directory\n"
-        let bytes = Array(text.utf8)
-        unsafe bytes.withUnsafeBytes { bytes in
-            var done = 0
-            while done < bytes.count {
-                let written = unsafe write(2, bytes.baseAddress! + done, bytes.count - done)
-                if written <= 0 { return }
-                done += written
-            }
-        }
-        _exit(1)
+        unsafe martlet_restart_or_exit("the state in \(path) is damaged: \(what)")
     }
 }

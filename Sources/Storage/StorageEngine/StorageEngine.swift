@@ -12,16 +12,19 @@ package enum Table: UInt8, Sendable, CaseIterable {
 
 /// The errors of an engine.
 package enum EngineError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The engine's structure or the checksum of a record is wrong. The member stops.
+    /// The engine's structure or the checksum of a record is wrong.
     case corrupt(String)
     /// The disk is full. Nothing of the batch was written.
     case full(String)
+    /// The disk has reported another error. A commit may be repeated.
     case io(String)
+    /// The data may be whole, but this engine cannot go on with it: it has a later format, or must be opened again.
+    case unusable(String)
 
     package var description: String {
         switch self {
         case .corrupt(let reason): "damaged: \(reason)"
-        case .full(let reason), .io(let reason): reason
+        case .full(let reason), .io(let reason), .unusable(let reason): reason
         }
     }
 }

@@ -99,16 +99,17 @@ struct StateRow: Equatable {
 
     init(decoding bytes: [UInt8]) throws(StateError) {
         guard let format = bytes.first else { throw .corrupt("meta: the state's row is empty") }
+        // In every format, the row ends with its checksum. So a damaged number is not taken for a later format.
+        let sum = bytes.suffix(4).reversed().reduce(UInt32(0)) { $0 << 8 | UInt32($1) }
+        guard CRC32C.checksum(Array(bytes.dropLast(4))) == sum else {
+            throw .corrupt("meta: the checksum of the state's row is wrong")
+        }
         guard let numbers = Self.numbersOfVersions[format] else { throw .unknownFormat(format) }
         let end = 1 + 8 * numbers
         guard bytes.count == end + 4 else { throw .corrupt("meta: the state's row has \(bytes.count) bytes") }
         try unsafe withBytes(bytes) { raw throws(StateError) in
             func number(_ place: Int) -> UInt64 {
                 unsafe UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 1 + 8 * place, as: UInt64.self))
-            }
-            let sum = unsafe UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: end, as: UInt32.self))
-            guard unsafe CRC32C.checksum(UnsafeRawBufferPointer(rebasing: raw[..<end])) == sum else {
-                throw .corrupt("meta: the checksum of the state's row is wrong")
             }
             applied = LogPosition(index: number(0), term: number(1))
             revision = Revision(Int64(bitPattern: number(2)))

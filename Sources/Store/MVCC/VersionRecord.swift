@@ -75,12 +75,14 @@ internal import ByteCodec
         }
     }
 
-    static func verify(row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) throws(StateError) {
-        guard record.count > kindOffset else { throw unsafe damaged(row, "it ends early") }
+    static func isIntact(row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) -> Bool {
+        guard record.count > kindOffset else { return false }
         let stored = unsafe UInt32(littleEndian: record.loadUnaligned(as: UInt32.self))
-        guard unsafe checksum(row: row, body: UnsafeRawBufferPointer(rebasing: record[kindOffset...])) == stored else {
-            throw unsafe damaged(row, "its checksum is wrong")
-        }
+        return unsafe checksum(row: row, body: UnsafeRawBufferPointer(rebasing: record[kindOffset...])) == stored
+    }
+
+    static func verify(row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) throws(StateError) {
+        guard unsafe isIntact(row: row, record) else { throw unsafe damaged(row, "its checksum is wrong") }
     }
 
     /// Decodes a live record after verifying its checksum.

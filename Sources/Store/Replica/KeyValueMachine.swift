@@ -67,8 +67,9 @@ package final class KeyValueMachine: NodeMachine {
     package var alarmChanged: (@Sendable (AlarmOutcome) -> Void)?
 
     /// Opens the member's state on disk.
+    /// - Parameter isSuspect: whether to verify all rows, however long that takes.
     /// - Returns: nil if the engine is empty, because the member has never been part of a cluster.
-    package init?(engines: any EngineProvider) throws {
+    package init?(engines: any EngineProvider, isSuspect: Bool = false) throws {
         self.engines = engines
         engine = try engines.openCurrent()
         state = try State(store: LayeredStore(engine: engine))
@@ -80,7 +81,9 @@ package final class KeyValueMachine: NodeMachine {
             engine.close()
             return nil
         }
-        if engine.size().total <= Self.checkedBytesMax { try state.check() }
+        if isSuspect || engine.size().total <= Self.checkedBytesMax { try state.check() }
+        var scrub = StateScrub()
+        while isSuspect, try scrub.step(in: state.view) {}
         members = directory.members
         removed = directory.removed
         clusterID = directory.clusterID
@@ -90,6 +93,16 @@ package final class KeyValueMachine: NodeMachine {
             throw NodeFailure(
                 part: .stateMachine,
                 reason: "the state stands at entry \(state.applied.index), and was born at \(origin.index.rawValue)")
+        }
+    }
+
+    /// Whether an error from opening a state means that its data is wrong or gone. A state that may not be read, or is
+    /// of a later version, is not damaged.
+    package static func isDamage(_ error: any Error) -> Bool {
+        switch error {
+        case StateError.engine(let error): isDamage(error)
+        case StateError.corrupt, EngineError.corrupt, is DecodingError, is NodeFailure: true
+        default: false
         }
     }
 
@@ -351,7 +364,16 @@ private struct EngineFlush: FlushJob {
     let engine: any StorageEngine
     let applied: LogPlace
 
-    func run() throws { try layer.commit(to: engine) }
+    func run() throws {
+        do throws(EngineError) {
+            try layer.commit(to: engine)
+        } catch {
+            switch error {
+            case .full(let reason), .io(let reason): throw DiskFault(reason)
+            case .corrupt, .unusable: throw error
+            }
+        }
+    }
 }
 
 #if MARTLET_MUTATIONS

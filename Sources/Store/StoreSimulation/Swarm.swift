@@ -40,13 +40,13 @@ package struct Swarm: Sendable {
     /// A special topic for a run. Without one, anything may happen.
     package enum Theme: String, CaseIterable, Sendable {
         case figureEight, votes, slowCandidates, leases, membership, crashLoops, restartsBehindLeaders
-        case lateFollowers, cuts, disks
+        case lateFollowers, cuts, disks, damage
         case watches, keyLeases, users
 
         /// The themes that a seed chooses together with everything else. ``drawHistories(seed:)`` chooses the others.
         fileprivate static let drawn: [Theme] = [
             .figureEight, .votes, .slowCandidates, .leases, .membership, .crashLoops, .restartsBehindLeaders,
-            .lateFollowers, .cuts, .disks,
+            .lateFollowers, .cuts, .disks, .damage, .damage,
         ]
     }
 
@@ -111,6 +111,10 @@ package struct Swarm: Sendable {
             keepsOneMute = !keepsOneDeaf
         }
         cluster.callerRunsPercent = [0, 50, 95][draw.below(3)]
+        // The server has both; the library has neither.
+        cluster.node.outlastsDiskFaults = !draw.oneIn(4)
+        cluster.node.suspectsEarly = draw.oneIn(2)
+        cluster.node.unwrittenBytesMax = 4_096 << draw.below(10)
     }
 
     /// Repeats one topic under conditions in which errors are likely: failing leaders, forgotten promises, leases, or
@@ -161,8 +165,15 @@ package struct Swarm: Sendable {
             cluster.node.catchUpEntries = UInt64(draw.below(3))
             cluster.node.flushIntervalNanoseconds = 10_000_000 + draw.next() % 200_000_000
         case .disks:
-            kinds = [.failingWrite, .failingSynchronize, .failingRead, .fullDisk, .slowDisk]
+            kinds = [.failingWrite, .failingSynchronize, .failingRead, .fullDisk, .fullDisk, .fullEngine, .slowDisk]
+            if draw.oneIn(2) { kinds.append(.powerCutOfAll) }
             if draw.oneIn(2) { cluster.members = 1 + draw.below(3) }
+        case .damage:
+            kinds = draw.oneIn(2) ? [.lossBehindLeader] : [.rotInLog, .rotInState, .rotInOpenLog, .oldCopy]
+            for kind in [Fault.Kind.badNetwork, .killOfNewLeader, .membership, .afterSnapshot] where draw.oneIn(4) {
+                kinds.append(kind)
+            }
+            quickenElections(&draw)
         case .watches:
             // Compactions, restarts and snapshots at the same time, while watchers move between members.
             kinds = [.kill, .powerCut, .isolation, .afterSnapshot]
@@ -233,18 +244,16 @@ package struct Swarm: Sendable {
         let everyOther: [[Fault.Kind]] = [
             [.kill], [.powerCut], [.powerCutWhileWriting], [.powerCutOfAll], [.pause], [.killOfNewLeader], [.isolation],
             [.deafness, .muteness], [.partition], [.badNetwork], [.slowDisk],
-            [.failingWrite, .failingSynchronize, .failingRead, .fullDisk], [.transfer], [.crashLoop],
+            [.failingWrite, .failingSynchronize, .failingRead, .fullDisk, .fullEngine], [.transfer], [.crashLoop],
             [.afterCandidacy, .afterElection, .afterVote], [.afterHandover, .transfer], [.afterSnapshot, .afterFlush],
             [.leadersInTurn], [.slowCandidate], [.lateFollowers], [.restartsBehindLeader],
         ]
         for group in everyOther where draw.oneIn(2) { kinds.append(contentsOf: group) }
-        // While a member with damaged disks is being replaced, no other members may be removed, because the quorum
-        // could be lost.
         switch draw.below(8) {
         case 0..<4:
             kinds += [.membership, .membership, .membership]
             if draw.oneIn(2) { kinds.append(.afterConfiguration) }
-        case 4: kinds += [.rotInLog, .rotInState]
+        case 4: kinds += [.rotInLog, .rotInState, .rotInOpenLog, .oldCopy]
         default: break
         }
     }

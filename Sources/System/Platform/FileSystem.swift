@@ -12,6 +12,9 @@ package struct FileError: Error, Hashable, Sendable, CustomStringConvertible {
         self.reason = reason
     }
 
+    /// Whether the disk could not deliver stored bytes (EIO).
+    package var isUnreadable: Bool { errno == 5 && operation == "pread" }
+
     package var description: String { "\(operation) \(path): \(reason) (errno \(errno))" }
 }
 
@@ -38,10 +41,14 @@ package protocol File: AnyObject, Sendable {
     func truncate(to bytes: Int) throws(FileError)
     /// As fdatasync: makes the bytes durable, and the size if it changed.
     func synchronize() throws(FileError)
+    /// Asks the system to serve the next reads from the disk. The default implementation does nothing.
+    func dropCache()
     func close()
 }
 
 extension File {
+    package func dropCache() {}
+
     /// Up to `count` bytes from `offset` on; fewer if the file ends before.
     package func readBytes(_ count: Int, at offset: Int) throws(FileError) -> [UInt8] {
         var failure: FileError?
@@ -79,4 +86,31 @@ package protocol FileSystem: Sendable {
     func synchronizeDirectory(_ path: String) throws(FileError)
     /// Takes an exclusive advisory lock; nil if somebody else holds it.
     func lock(_ path: String) throws(FileError) -> (any FileLock)?
+}
+
+extension FileSystem {
+    /// The bytes of a small file; nil if it does not exist.
+    package func contents(of path: String) throws(FileError) -> [UInt8]? {
+        guard exists(path) else { return nil }
+        let file = try open(path, .read)
+        defer { file.close() }
+        return try file.readBytes(file.size(), at: 0)
+    }
+
+    /// Creates or replaces a small file, atomically and durably.
+    /// - Parameter contents: gets the path of the new file, which is still empty.
+    package func replace(_ name: String, in directory: String, with contents: (String) -> [UInt8]) throws(FileError) {
+        let new = "\(directory)/\(name).new"
+        // An interrupted write may have left this file.
+        if exists(new) { try removeFile(new) }
+        let file = try open(new, .create)
+        defer { file.close() }
+        let written: Result<Void, FileError> = contents(new).withUnsafeBytes { bytes in
+            Result { () throws(FileError) in try file.write(bytes, at: 0) }
+        }
+        try written.get()
+        try file.synchronize()
+        try rename(new, to: "\(directory)/\(name)")
+        try synchronizeDirectory(directory)
+    }
 }

@@ -87,6 +87,8 @@ package final class POSIXFile: File {
         }
     }
 
+    package func dropCache() { posix_fadvise(descriptor.load(ordering: .relaxed), 0, 0, POSIX_FADV_DONTNEED) }
+
     package func close() {
         let open = descriptor.exchange(-1, ordering: .acquiringAndReleasing)
         // No retry after EINTR: Linux has already released the descriptor.

@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import gc
 import itertools
+import math
 import random
 import signal
 import statistics
@@ -14,8 +15,13 @@ import time
 
 from support.processes import ETCD, MARTLET, scratch
 from torture.clients import Client
-from torture.cluster import FAULTS, Member, network, wait_until_healthy
+from torture.cluster import LOADGEN, Member, Unhealthy, must, network, wait_until_healthy
+from torture.faults import FAULTS, KEY_COUNT, add_upgrade
 from torture.history import violations
+
+HEALING_SECONDS = 10
+# The whole history is kept for the check. A new cluster after so many faults keeps the state near its first size.
+FAULTS_PER_CLUSTER = 130
 
 
 @dataclasses.dataclass
@@ -25,10 +31,16 @@ class Seen:
     errors: collections.Counter = dataclasses.field(default_factory=collections.Counter)
     slowest: float = 0
     gaps: list = dataclasses.field(default_factory=list)
+    # From the end of the fault, or from when the damage was found, until every member serves.
+    healing: float = 0
+    # How often a member did not come back without an operator.
+    by_hand: int = 0
 
     def __str__(self):
         spared = f"{self.errors.total()} | {self.slowest * 1000:,.0f}" if self.slowest else "- | -"
-        return f"{len(self.gaps)} | {spared} | {statistics.median(self.gaps) * 1000:,.0f} | {max(self.gaps) * 1000:,.0f}"
+        gaps = f"{statistics.median(self.gaps) * 1000:,.0f} | {max(self.gaps) * 1000:,.0f}"
+        healing = f"{self.by_hand} by hand" if self.by_hand else f"{self.healing:.1f}"
+        return f"{len(self.gaps)} | {spared} | {gaps} | {healing}"
 
 
 def inject(fault, members, clients, seen):
@@ -38,8 +50,16 @@ def inject(fault, members, clients, seen):
     marks = {client: max(0, len(client.calls) - 50) for client in clients.values()}
     start = time.monotonic()
     victims = fault.inject(ordered) + ([] if fault.is_planned else [None])
-    wait_until_healthy(members)
-    time.sleep(0.3)
+    over = time.monotonic()
+    try:
+        wait_until_healthy(members, 3 * HEALING_SECONDS)
+        seen.healing = max(seen.healing, time.monotonic() - over)
+    except Unhealthy:
+        seen.by_hand += 1
+        ended = [member for member in members if member.process.poll() is not None]
+        (ended + [victim for victim in victims if victim] + ordered)[0].replace(members)
+        wait_until_healthy(members)
+    time.sleep(0.1)
     end = time.monotonic()
     calls = {member: client.calls[marks[client] :] for member, client in clients.items()}
     every = list(itertools.chain(*calls.values()))
@@ -66,34 +86,42 @@ def check(members, clients):
     answers = [member.connection.call("etcdserverpb.Maintenance/HashKV", {"revision": last}) for member in members]
     if len({answer["hash"] for answer in answers}) > 1:
         wrong.append("the members' hashes differ")
+    for client in clients:
+        client.connection.channel.close()
     return len(calls), wrong
 
 
-def torture(name, program, hosts, faults):
-    seen = collections.defaultdict(Seen)
+def torture(name, program, hosts, faults, seen):
+    """Injects the faults into one new cluster."""
     with contextlib.ExitStack() as stack:
         directory = scratch(name)
         members = [stack.enter_context(Member(program, number, hosts, directory)) for number in hosts.numbers]
         for member in members:
             member.start()
-        wait_until_healthy(members)
+        must(LOADGEN, "--endpoints", wait_until_healthy(members)[0].endpoint, "--preload", KEY_COUNT)
+        # Until the engines have written all of it.
+        time.sleep(2.5)
         clients = {member: Client([member.endpoint]) for member in members}
         clients[None] = Client([member.endpoint for member in members])
-        for number, fault in enumerate(faults, 1):
-            time.sleep(random.random())
+        for fault in sorted(faults, key=lambda fault: fault.is_last):
+            time.sleep(random.random() / 10)
             inject(fault, members, clients, seen[fault])
             gap = seen[fault].gaps[-1] * 1000
-            print(f"{name} {number}/{len(faults)}: {fault.name}: no write for {gap:.0f} ms", file=sys.stderr)
-        return seen, *check(members, clients.values())
+            number = sum(len(each.gaps) for each in seen.values())
+            print(f"{name} {number}: {fault.name}: no write for {gap:.0f} ms", file=sys.stderr)
+        return check(members, clients.values())
 
 
 def main():
     parser = argparse.ArgumentParser(prog="scripts/torture", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=10, help="how often Martlet gets each fault (10)")
-    parser.add_argument("--etcd-rounds", type=int, default=3, help="how often etcd gets each fault (3)")
+    parser.add_argument("--rounds", type=int, default=108, help="how often Martlet gets each quick fault (108)")
+    parser.add_argument("--etcd-rounds", type=int, default=2, help="how often etcd gets each quick fault (2)")
+    parser.add_argument("--previous", help="the program of an earlier version, for upgrades")
     parser.add_argument("--only", default="", help="only the faults with this text in their names")
     parser.add_argument("--seed", type=int, default=1, help="chooses the order of the faults (1)")
     options = parser.parse_args()
+    if options.previous:
+        add_upgrade(options.previous)
     kinds = [fault for fault in FAULTS if options.only in fault.name]
     if not kinds or options.rounds < 1:
         parser.error("nothing to do; the faults are: " + "; ".join(fault.name for fault in FAULTS))
@@ -104,12 +132,16 @@ def main():
     results = {}
     with network() as hosts:
         for name, program, rounds in [("Martlet", MARTLET, options.rounds), ("etcd", ETCD, options.etcd_rounds)]:
-            faults = kinds * rounds
+            faults = [fault for fault in kinds for _ in range(math.ceil(rounds / fault.rarity))]
             random.Random(options.seed).shuffle(faults)
-            if faults:
-                results[name] = torture(name, program, hosts, faults)
+            seen, calls, wrong = collections.defaultdict(Seen), 0, []
+            for first in range(0, len(faults), FAULTS_PER_CLUSTER):
+                count, found = torture(name, program, hosts, faults[first : first + FAULTS_PER_CLUSTER], seen)
+                calls, wrong = calls + count, wrong + found
+                results[name] = seen, calls, wrong
 
-    print("| fault | server | times | errors | slowest call, ms | gap p50, ms | gap worst, ms |\n|---|---|" + "---:|" * 5)
+    print("| fault | server | times | errors | slowest call, ms | gap p50, ms | gap worst, ms | healed in, s |")
+    print("|---|---|" + "---:|" * 6)
     for fault, (name, (seen, _, _)) in itertools.product(kinds, results.items()):
         print(f"| {fault.name if name == 'Martlet' else ''} | {name} | {seen[fault]} |")
     print()
@@ -123,9 +155,14 @@ def main():
         gaps = seen[fault].gaps
         if fault.gaps and (statistics.median(gaps) > fault.gaps[0] or max(gaps) > fault.gaps[1]):
             failures.append(f"{fault.name}: the gaps are longer than {fault.gaps[0]} s (p50) or {fault.gaps[1]} s")
+        if seen[fault].by_hand or seen[fault].healing > HEALING_SECONDS:
+            failures.append(f"{fault.name}: a member has not come back by itself in {HEALING_SECONDS} s")
     for failure in failures[:20]:
         print(f"FAILED: {failure}")
     sys.exit(1 if failures else 0)
 
 
-main()
+try:
+    main()
+except Unhealthy:
+    sys.exit("torture: the cluster has not recovered; KEEP=1 keeps the members' logs")

@@ -1,8 +1,8 @@
-"""Three members, each with a network interface and a disk of its own, and the faults that they suffer."""
+"""Three members, each with a network interface and a disk of its own."""
 
 import contextlib
 import ctypes
-import dataclasses
+import shutil
 import signal
 import subprocess
 import time
@@ -10,11 +10,10 @@ import time
 import grpc
 
 from support.namespaces import Hosts, run
-from support.processes import ETCD, environment, scratch
+from support.processes import ETCD, ROOT, environment, scratch
 from torture.clients import Connection
 
-# Longer than any election with default flags.
-FAULT_SECONDS = 3.5
+LOADGEN = ROOT / ".tools/bin/loadgen"
 
 
 def must(*command):
@@ -42,13 +41,14 @@ class Member:
         self.program, self.number, self.hosts = program, number, hosts
         self.endpoint = f"{hosts.address(number)}:2379"
         self.disk = directory / f"m{number}"
+        self.data, self.log = self.disk / "data", self.disk.with_suffix(".log")
         self.connection = Connection([self.endpoint])
         self.process = None
 
     def __enter__(self):
         image = self.disk.with_suffix(".img")
         self.disk.mkdir()
-        must("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", image, "2G")
+        must("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", image, "4G")
         must("mount", "-o", "loop", image, self.disk)
         return self
 
@@ -58,17 +58,17 @@ class Member:
             self.end(signal.SIGKILL)
         run("umount", self.disk)
 
-    def start(self):
+    def start(self, *extra):
         peers = {number: f"http://{self.hosts.address(number)}:2380" for number in self.hosts.numbers}
         command = [
             "nsenter", f"--net=/run/netns/{self.hosts.name(self.number)}",
             self.program, *([] if self.program == ETCD else ["serve"]),
-            f"--name=m{self.number}", f"--data-dir={self.disk}/data",
+            f"--name=m{self.number}", f"--data-dir={self.data}", *extra,
             "--initial-cluster=" + ",".join(f"m{number}={url}" for number, url in peers.items()),
             f"--initial-advertise-peer-urls={peers[self.number]}", f"--listen-peer-urls={peers[self.number]}",
             f"--advertise-client-urls=http://{self.endpoint}", f"--listen-client-urls=http://{self.endpoint}",
         ]  # fmt: skip
-        with open(self.disk.with_suffix(".log"), "ab") as log:
+        with open(self.log, "ab") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=environment())
 
     def end(self, number):
@@ -78,115 +78,48 @@ class Member:
     def status(self):
         return self.connection.call("etcdserverpb.Maintenance/Status", {}, seconds=1)
 
+    def put(self, key, value=b"", seconds=10):
+        """Returns whether the write was acknowledged."""
+        with contextlib.suppress(grpc.RpcError):
+            return bool(self.connection.call("etcdserverpb.KV/Put", {"key": key, "value": value}, seconds))
 
-def wait_until_healthy(members):
+    def replace(self, members):
+        """Does what an operator does with a lost member."""
+        other = next(member for member in members if member is not self)
+        url = f"http://{self.hosts.address(self.number)}:2380"
+
+        def ask(method, request):
+            # A cluster refuses changes for some seconds after a member has connected.
+            for _ in range(150):
+                with contextlib.suppress(grpc.RpcError):
+                    return other.connection.call(f"etcdserverpb.Cluster/{method}", request)
+                time.sleep(0.2)
+            raise Unhealthy()
+
+        self.end(signal.SIGKILL)
+        listed = next(each for each in ask("MemberList", {})["members"] if each["peerURLs"] == [url])
+        ask("MemberRemove", {"ID": listed["ID"]})
+        ask("MemberAdd", {"peerURLs": [url]})
+        shutil.rmtree(self.data)
+        self.start("--initial-cluster-state=existing")
+
+
+class Unhealthy(Exception):
+    pass
+
+
+def wait_until_healthy(members, seconds=60):
     """Returns the members, the leader first, when each of them takes a write and they agree on the leader."""
-    deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline and all(member.process.poll() is None for member in members):
         with contextlib.suppress(grpc.RpcError):
             for member in members:
                 member.connection.call("etcdserverpb.KV/Put", {"key": b"probe"}, seconds=1)
             statuses = {member: member.status() for member in members}
             leaders = {status.get("leader") for status in statuses.values()}
+            is_quiet = not any(status.get("errors") for status in statuses.values())
             for member, status in statuses.items():
-                if leaders == {status["header"]["member_id"]}:
+                if leaders == {status["header"]["member_id"]} and is_quiet:
                     return [member] + [other for other in members if other is not member]
         time.sleep(0.05)
-    raise SystemExit("torture: the cluster has not recovered in a minute; KEEP=1 keeps the members' logs")
-
-
-@dataclasses.dataclass(frozen=True)
-class Fault:
-    name: str
-    # Takes the members, the leader first. Returns those whose own clients may notice the fault.
-    inject: object
-    # Then a client that knows all members must not notice it either.
-    is_planned: bool
-    # The greatest allowed pause of writes in seconds: in the median, and ever. None: only reported.
-    gaps: tuple
-
-
-FAULTS = []
-
-
-def fault(name, is_planned=False, gaps=None):
-    return lambda inject: FAULTS.append(Fault(name, inject, is_planned, gaps))
-
-
-def restart(member, number, seconds):
-    member.end(number)
-    time.sleep(seconds)
-    member.start()
-    return [member]
-
-
-@fault("leader killed", gaps=(0.05, 0.1))
-def _(members):
-    return restart(members[0], signal.SIGKILL, 1)
-
-
-@fault("follower killed")
-def _(members):
-    return restart(members[1], signal.SIGKILL, 1)
-
-
-@fault("leader stopped (SIGTERM)", is_planned=True)
-def _(members):
-    return restart(members[0], signal.SIGTERM, 0.5)
-
-
-@fault("move-leader", is_planned=True)
-def _(members):
-    target = members[1].status()["header"]["member_id"]
-    members[0].connection.call("etcdserverpb.Maintenance/MoveLeader", {"targetID": target})
-    return []
-
-
-@fault("rolling restart", is_planned=True)
-def _(members):
-    for member in members:
-        restart(member, signal.SIGTERM, 0)
-        wait_until_healthy(members)
-    return members
-
-
-@fault("all killed and started")
-def _(members):
-    for member in members:
-        member.process.kill()
-    for member in members:
-        restart(member, signal.SIGKILL, 0)
-    return members
-
-
-@fault("leader paused (SIGSTOP)")
-def _(members):
-    members[0].process.send_signal(signal.SIGSTOP)
-    time.sleep(FAULT_SECONDS)
-    members[0].process.send_signal(signal.SIGCONT)
-    return members[:1]
-
-
-@fault("leader's interface down")
-def _(members):
-    members[0].hosts.set("down", [members[0].number])
-    time.sleep(FAULT_SECONDS)
-    members[0].hosts.set("up", [members[0].number])
-    return members[:1]
-
-
-@fault("leader hears no member")
-def _(members):
-    hosts, leader = members[0].hosts, members[0].number
-    hosts.filter(leader, "-s", ",".join(hosts.address(other.number) for other in members[1:]), "-j", "DROP")
-    time.sleep(FAULT_SECONDS)
-    hosts.stop_filtering(leader)
-    return members[:1]
-
-
-@fault("leader's disk hangs")
-def _(members):
-    must("fsfreeze", "--freeze", members[0].disk)
-    time.sleep(FAULT_SECONDS)
-    must("fsfreeze", "--unfreeze", members[0].disk)
-    return members[:1]
+    raise Unhealthy()

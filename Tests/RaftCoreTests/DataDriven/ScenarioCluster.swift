@@ -676,6 +676,9 @@ extension Message {
         case .timeoutNow: "MsgTimeoutNow"
         case .transferLeadership: "MsgTransferLeader"
         case .forwardAnswer: "MsgForwardAnswer"
+        case .lossReport: "MsgLossReport"
+        case .lossAnswer: "MsgLossAnswer"
+        case .receipt: "MsgReceipt"
         }
     }
 

@@ -15,6 +15,8 @@ extension NodeOptions {
         var readsBeforeApplied: Bool { faults.contains(.readsBeforeApplied) }
         var repeatsAcrossSnapshots: Bool { faults.contains(.repeatsAcrossSnapshots) }
         var repeatsBeforeTermEnds: Bool { faults.contains(.repeatsBeforeTermEnds) }
+        var flushesBeforeLog: Bool { faults.contains(.flushesBeforeLog) }
+        var trustsCopies: Bool { faults.contains(.trustsCopies) }
     #else
         @inline(__always) var votesAreNotPersisted: Bool { false }
         @inline(__always) var leaseIgnoresPause: Bool { false }
@@ -27,5 +29,7 @@ extension NodeOptions {
         @inline(__always) var readsBeforeApplied: Bool { false }
         @inline(__always) var repeatsAcrossSnapshots: Bool { false }
         @inline(__always) var repeatsBeforeTermEnds: Bool { false }
+        @inline(__always) var flushesBeforeLog: Bool { false }
+        @inline(__always) var trustsCopies: Bool { false }
     #endif
 }

@@ -9,6 +9,9 @@ package struct NodeOptions: Sendable {
     package var electionTicks = 10
     package var heartbeatTicks = 1
     package var preVote = true
+    /// Whether followers give up a silent leader after two fifths of the election timeout, but four heartbeats at
+    /// least.
+    package var suspectsEarly = false
     /// Whether the node asks for pre-votes when it starts, without waiting for an election timeout.
     package var campaignsAtStart = true
     /// Whether a leader steps down if it has not heard from a quorum for an election timeout.
@@ -72,6 +75,14 @@ package struct NodeOptions: Sendable {
     package var heavyWriteBytes = 1 << 20
     package var heavyWriteNanoseconds: UInt64 = 5_000_000_000
 
+    /// Whether the node goes on when its disk refuses writes, or when old entries cannot be read (decision 0037).
+    /// Otherwise it stops.
+    package var outlastsDiskFaults = false
+    /// The time after which a refused write is repeated.
+    package var diskRetryNanoseconds: UInt64 = 250_000_000
+    /// The size of the entries that the node accepts while its disk refuses writes. They stay in memory.
+    package var unwrittenBytesMax = 64 << 20
+
     #if MARTLET_MUTATIONS
         /// Intentional mistakes, to test whether the simulator finds them.
         package var faults: RaftCore.Faults = []
@@ -111,6 +122,7 @@ package struct NodeOptions: Sendable {
         core.electionTicks = electionTicks
         core.heartbeatTicks = heartbeatTicks
         core.preVote = preVote
+        if suspectsEarly { core.suspicionTicks = max(4 * heartbeatTicks, 2 * electionTicks / 5) }
         core.checkQuorum = checkQuorum
         core.readMode = readMode
         core.refusesQuorumLoss = refusesQuorumLoss

@@ -10,6 +10,13 @@ package struct NodeStatus: Hashable, Sendable {
     package var commit = LogIndex.zero
     package var applied = LogIndex.zero
     package var lastIndex = LogIndex.zero
+    /// The last durable entry of the log.
+    package var stableIndex = LogIndex.zero
+    package var loss: Loss?
+    /// Why the disk refuses writes; nil if it takes them.
+    package var diskFault: String?
+    /// How many snapshots other members have not received.
+    package var failedSnapshots = 0
     package var isLearner = false
     /// Whether the node is joining a cluster and has not received anything from it yet.
     package var isJoining = false

@@ -5,7 +5,8 @@ import WriteAheadLog
 /// The kinds of records in the write-ahead log. The numbers are part of the format on disk
 /// (Documentation/formats/raft-log.md).
 enum LogRecordKind: UInt8 {
-    /// term u64, vote u64 (0: none), commit u64. Repeated at the head of every segment.
+    /// term u64, vote u64 (0: none), commit u64; after a loss also its index u64 and term u64 (all bits set: unknown).
+    /// Repeated at the head of every segment.
     case hardState = 1
     /// index u64, term u64, kind u8, payload. If the log already has an entry at this index, the log is truncated there
     /// first.
@@ -27,12 +28,22 @@ enum LogRecord: Equatable {
     case cut(LogPlace)
 
     static let entryHeadBytes = 17
-    static let hardStateBytes = 24
+
+    static func byteCount(of state: HardState) -> Int { lostUpTo(state) == nil ? 24 : 40 }
+
+    /// A possible loss is not stored: each start decides whether the data is a copy.
+    private static func lostUpTo(_ state: HardState) -> (index: UInt64, term: UInt64)? {
+        switch state.loss {
+        case nil, .possible: nil
+        case .unknown: (.max, .max)
+        case .upTo(let index, let term): (index.rawValue, term.rawValue)
+        }
+    }
 
     static func encode(_ state: HardState) -> [UInt8] {
-        [UInt8](unsafeUninitializedCapacity: hardStateBytes) { memory, count in
+        [UInt8](unsafeUninitializedCapacity: byteCount(of: state)) { memory, count in
             write(state, to: UnsafeMutableRawBufferPointer(memory))
-            count = hardStateBytes
+            count = byteCount(of: state)
         }
     }
 
@@ -41,6 +52,9 @@ enum LogRecord: Equatable {
         memory.storeBytes(of: state.term.rawValue.littleEndian, toByteOffset: 0, as: UInt64.self)
         memory.storeBytes(of: (state.votedFor?.rawValue ?? 0).littleEndian, toByteOffset: 8, as: UInt64.self)
         memory.storeBytes(of: state.commit.rawValue.littleEndian, toByteOffset: 16, as: UInt64.self)
+        guard let lost = lostUpTo(state) else { return }
+        memory.storeBytes(of: lost.index.littleEndian, toByteOffset: 24, as: UInt64.self)
+        memory.storeBytes(of: lost.term.littleEndian, toByteOffset: 32, as: UInt64.self)
     }
 
     static func encode(_ place: LogPlace) -> [UInt8] {
@@ -66,8 +80,14 @@ enum LogRecord: Equatable {
             let term = Term(try reader.readUInt64())
             let vote = try reader.readUInt64()
             let commit = LogIndex(try reader.readUInt64())
+            var loss: Loss?
+            if reader.remaining > 0 {
+                let (index, term) = try (reader.readUInt64(), reader.readUInt64())
+                loss = index == .max ? .unknown : .upTo(LogIndex(index), Term(term))
+            }
             try reader.expectEnd()
-            self = .hardState(HardState(term: term, votedFor: vote == 0 ? nil : NodeID(vote), commit: commit))
+            self = .hardState(
+                HardState(term: term, votedFor: vote == 0 ? nil : NodeID(vote), commit: commit, loss: loss))
         case .entry:
             let index = LogIndex(try reader.readUInt64())
             let term = Term(try reader.readUInt64())

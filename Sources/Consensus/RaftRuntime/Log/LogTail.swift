@@ -10,6 +10,8 @@ package struct LogTail {
     /// The first position and term that are certainly unused: no entry of this log has them, and no leader that this
     /// member has heard of can assign them.
     package let nextPlace: LogPlace
+    /// Whether the log has lost entries.
+    package let hasLoss: Bool
 
     /// Reads the log.
     /// - Throws: the same errors as the start of a member.
@@ -18,11 +20,13 @@ package struct LogTail {
         identity: MemberIdentity
     ) throws {
         var log =
-            try RecoveredLog(reading: directory, fileSystem, identity: identity, retainAfter: applied.index)
+            try LogReplacement(in: directory, fileSystem).ordered().map { RecoveredLog(after: applied, $0) }
+            ?? RecoveredLog(reading: directory, fileSystem, identity: identity.bytes, retainAfter: applied.index)
             ?? RecoveredLog(retainAfter: applied.index)
         _ = try log.reconcile(applied: applied, origin: origin)
         entries = log.entries
         nextPlace = log.nextPlace
+        hasLoss = log.hardState.loss != nil
     }
 }
 

@@ -20,6 +20,22 @@ package struct RecoveredLog {
     ///   completely.
     package init(retainAfter: LogIndex) { self.retainAfter = retainAfter }
 
+    /// A log without entries.
+    init(after place: LogPlace, _ state: HardState) {
+        retainAfter = place.index
+        hardState = state
+        restart(after: place)
+    }
+
+    /// What the member must remember if it gives up the entries of this log.
+    var hardStateWithoutEntries: HardState {
+        var loss = hardState.loss ?? .upTo(last.index, last.term)
+        if case .upTo(let index, let term) = loss, (term, index) < (last.term, last.index) {
+            loss = .upTo(last.index, last.term)
+        }
+        return HardState(term: hardState.term, votedFor: hardState.votedFor, loss: base == nil ? .unknown : loss)
+    }
+
     package var lastIndex: LogIndex { (base?.index ?? .zero).advanced(by: summaries.count) }
 
     /// The last position in the log.
@@ -99,7 +115,7 @@ package struct RecoveredLog {
         locations = []
         entries = []
         isBaseTermUnknown = false
-        if hardState.term < place.term { hardState = HardState(term: place.term) }
+        if hardState.term < place.term { hardState = HardState(term: place.term, loss: hardState.loss) }
     }
 
     /// Checks that the log and the state belong together.
@@ -116,8 +132,7 @@ package struct RecoveredLog {
             throw NodeFailure(
                 part: .log,
                 reason: "the state stands at entry \(applied.index.rawValue) of term \(applied.term.rawValue), but the "
-                    + "log holds \(held): a part of this member's data is missing or belongs to another time. Remove "
-                    + "the member and add it again with an empty directory")
+                    + "log holds \(held): a part of this member's data is missing or belongs to another time")
         }
         restart(after: applied)
         return true
@@ -144,7 +159,7 @@ package struct RecoveredLog {
 extension RecoveredLog {
     /// Reads the log of a stopped member without changing it. Returns nil if there is no log.
     package init?(
-        reading directory: String, _ fileSystem: any FileSystem, identity: MemberIdentity, retainAfter: LogIndex
+        reading directory: String, _ fileSystem: any FileSystem, identity: [UInt8], retainAfter: LogIndex
     ) throws {
         // Until its first segment has its final name, there is no log. Opening it would create one.
         guard fileSystem.exists(directory),
@@ -153,7 +168,7 @@ extension RecoveredLog {
         var log = RecoveredLog(retainAfter: retainAfter)
         _ = try WriteAheadLog.open(
             directory: directory, fileSystem: ReadOnlyFileSystem(fileSystem),
-            options: WALOptions(identity: identity.bytes)
+            options: WALOptions(identity: identity)
         ) { kind, payload, location in
             try log.replay(try LogRecord(kind: kind.rawValue, payload: payload), at: location)
         }

@@ -19,6 +19,8 @@ package enum ApplyInput<Machine: NodeMachine>: Sendable {
     case flushed
     /// Flush all applied entries now, and answer with the index up to which the state is durable.
     case flush(Ticket<LogIndex>)
+    /// Whether the state must stay in memory, because the following entries may not be durable in the log.
+    case holdFlushes(Bool)
     case optionsChanged(NodeOptions)
     case failed(NodeFailure)
 }

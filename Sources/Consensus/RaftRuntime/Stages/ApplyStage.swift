@@ -40,6 +40,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
 
     private var held: [Entry] = []
     private var isFlushing = false
+    private var holdsFlushes = false
     private var lastFlush: UInt64 = 0
     private var flushingUpTo = LogIndex.zero
     /// The state on disk contains everything up to this index.
@@ -127,6 +128,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         case .flush(let ticket):
             waitingFlushes.append((machine.applied.index, ticket))
             becameDurable(durable)
+        case .holdFlushes(let isHeld): holdsFlushes = isHeld && !options.flushesBeforeLog
         case .optionsChanged(let new): options = new
         case .failed(let failure): throw failure
         }
@@ -279,7 +281,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     }
 
     private func flushIfDue() throws {
-        guard !isFlushing, install == nil else { return }
+        guard !isFlushing, !holdsFlushes, install == nil else { return }
         let isAsked = !waitingFlushes.isEmpty
         let isDue = now >= lastFlush + options.flushIntervalNanoseconds || machine.unflushedBytes >= options.flushBytes
         guard isAsked || isDue && machine.unflushedBytes > 0 else { return }

@@ -53,6 +53,11 @@ package enum ConsensusInput<Machine: NodeMachine>: Sendable {
     case persisted(WriteID)
     case loaded(Message)
     case loadFailed(to: NodeID)
+    /// Old records cannot be read.
+    case logDamaged(String)
+    /// Why the disk refuses the writes of the log, or of the engine; nil if it takes them again.
+    case logFault(String?)
+    case engineFault(String?)
 
     // From the apply stage.
     case applied(LogIndex)

@@ -16,6 +16,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         var own: any Mailbox<ConsensusInput<Machine>>
         var stamp: (any LeaderStamp)?
         var trace: (@Sendable (TraceEvent) -> Void)?
+        var diskChanged: (@Sendable (DiskEvent) -> Void)?
         var failed: @Sendable (NodeFailure) -> Void
     }
 
@@ -48,8 +49,11 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     private var durable: LogIndex
     /// See ``NodeOptions/heavyWriteBytes``.
     private var heavyUntil: UInt64 = 0
-    /// For how many ticks this leader's disk has finished no write, although the followers' disks have.
-    private var stalledTicks = 0
+    private var disk = DiskHealth()
+    /// Whether the apply stage has entries that are not durable in the log.
+    private var isAheadOfLog = false
+    /// The entries up to this index are in damaged segments, or before them.
+    private var damagedUpTo: LogIndex?
 
     /// The write of a snapshot that is being installed. First the state is replaced, then this write goes to the log.
     /// Later writes wait in `heldWrites`.
@@ -109,6 +113,9 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             case .proposeMany(let proposals): commands.append(contentsOf: proposals)
             case .read(let ticket): reads.append(ticket)
             case .readMany(let tickets): reads.append(contentsOf: tickets)
+            case .logDamaged(let damage) where !options.outlastsDiskFaults:
+                fail(NodeFailure(part: .log, reason: damage))
+                return refuseAll(inputs)
             case .failed(let failure):
                 fail(failure)
                 return refuseAll(inputs)
@@ -151,17 +158,10 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         nextTick = due + missed * options.tickNanoseconds
         // Nobody announces that a leader has given up a transfer and accepts proposals again.
         mayUnpark = true
-        handOverIfDiskHangs()
-    }
-
-    /// A leader whose disk hangs still sends heartbeats, so nobody replaces it. But it applies nothing: no lease
-    /// expires, and it refuses all proposals when too many have piled up.
-    private func handOverIfDiskHangs() {
-        // The core releases a committed entry when it is durable here too.
-        stalledTicks = status.role == .leader && status.commit > commit ? stalledTicks + 1 : 0
-        guard stalledTicks >= 2 * options.electionTicks else { return }
-        stalledTicks = 0
-        core.step(.transferLeadership(to: nil), into: &effects)
+        if disk.tick(status, electionTicks: options.electionTicks) {
+            core.step(.transferLeadership(to: nil), into: &effects)
+        }
+        renewLog()
     }
 
     private func take(_ input: Input, now: UInt64) {
@@ -196,9 +196,10 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             // The core has refused the snapshot, or does not need it, so drop it.
             if !isTaken { staged.removeLast() }
         case .snapshotSent(let node, let succeeded):
+            if !succeeded { status.failedSnapshots += 1 }
             core.step(.snapshotFinished(node, succeeded: succeeded), into: &effects)
         case .persisted(let id):
-            stalledTicks = 0
+            disk.notePersisted()
             core.step(.persisted(id), into: &effects)
         case .loaded(let message):
             loadingEnded(for: message.to, with: message)
@@ -206,6 +207,11 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         case .loadFailed(let node):
             loadingEnded(for: node, with: nil)
             core.step(.unreachable(node), into: &effects)
+        case .logDamaged(let damage): leaveDamagedSegments(damage)
+        case .logFault(let fault):
+            disk.logFault = fault
+            core.step(.diskFails(fault != nil), into: &effects)
+        case .engineFault(let fault): disk.engineFault = fault
         case .applied(let index):
             applied = max(applied, index)
             core.step(.applied(index), into: &effects)
@@ -240,6 +246,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
 
     private func receive(_ message: Message) {
         guard isAcceptable(message) else { return }
+        // Without room in memory, entries get lost as in the network.
+        if !disk.acceptsEntries(options), MessageCodec.entryCount(of: message) > 0 { return }
         core.step(.received(stamped(message)), into: &effects)
         if case .transferLeadership(let target) = message.body { passedOn(target, by: message.from) }
     }
@@ -284,6 +292,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     }
 
     private func propose(_ commands: inout [CommandProposal<Machine>], deadline: UInt64) {
+        guard disk.acceptsProposals(options) else { return answer(commands[...], .diskFails, deadline: deadline) }
         let pendingCount = outlets.published.pendingProposals.load(ordering: .relaxed)
         guard pendingCount + commands.count <= options.maxPendingRequests else {
             return answer(commands[...], .tooManyRequests, deadline: deadline)
@@ -541,6 +550,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             logBatch.append(.write(id, write))
         }
         cache.append(write.entries)
+        disk.noteWrite(write.entries)
     }
 
     private func installed(_ id: WriteID) {
@@ -618,12 +628,17 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         }
         if !logBatch.isEmpty {
             if isHeavy(logBatch) { heavyUntil = now + options.heavyWriteNanoseconds }
-            if logBatch.count == 1, now >= heavyUntil, isSmall(logBatch[0]) {
+            if logBatch.count == 1, now >= heavyUntil, disk.fault == nil, isSmall(logBatch[0]) {
                 outlets.log.postAndRun(logBatch[0])
             } else {
                 outlets.log.post(contentsOf: logBatch)
             }
             logBatch.removeAll(keepingCapacity: true)
+        }
+        // While a snapshot is installed, the state is ahead of the log too. That is as it should be.
+        if isAheadOfLog ? commit <= core.stableIndex : commit > max(handedOver, core.stableIndex) {
+            isAheadOfLog.toggle()
+            outlets.apply.post(.holdFlushes(isAheadOfLog))
         }
         if commit > handedOver {
             guard let entries = cache.slice(first: handedOver.next, end: commit.next) else {
@@ -691,6 +706,30 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         guard needless.rawValue > options.catchUpEntries else { return }
         let target = LogIndex(needless.rawValue - options.catchUpEntries)
         guard target > cutUpTo, target.rawValue - cutUpTo.rawValue >= options.snapshotCount else { return }
+        cutLog(upTo: target)
+    }
+
+    private func leaveDamagedSegments(_ damage: String) {
+        guard damagedUpTo == nil else { return }
+        carryOutEffects()
+        logBatch.append(.leaveSegment)
+        damagedUpTo = core.lastIndex
+        outlets.diskChanged?(.logDamaged(damage))
+    }
+
+    /// Removes the damaged segments as soon as the state has all their entries.
+    private func renewLog() {
+        guard let damaged = damagedUpTo, installing == nil, disk.fault == nil else { return }
+        guard durable >= min(damaged, core.lastIndex) else {
+            return outlets.apply.post(.flush(Ticket(sink: NobodyWaiting(), token: 0)))
+        }
+        guard durable >= cutUpTo, durable <= min(core.appliedIndex, core.stableIndex) else { return }
+        cutLog(upTo: max(cutUpTo, min(damaged, durable)))
+        damagedUpTo = nil
+        outlets.diskChanged?(.logRenewed)
+    }
+
+    private func cutLog(upTo target: LogIndex) {
         cutUpTo = target
         core.step(.compacted(upTo: target), into: &effects)
         cache.drop(upTo: target)
@@ -701,11 +740,18 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         status.commit = core.commitIndex
         status.applied = applied
         status.lastIndex = core.lastIndex
+        status.stableIndex = core.stableIndex
+        status.loss = core.currentLoss
+        status.diskFault = disk.fault
         let configuration = core.currentConfiguration
         status.isLearner = configuration.learners.contains(options.id)
         // The new configuration is known before the snapshot that contains it is installed.
         status.isJoining = configuration.voters.isEmpty || published.isJoining && installing != nil
         guard status != published else { return }
+        if (status.loss == nil) != (published.loss == nil) {
+            outlets.diskChanged?(status.loss == nil ? .lossRepaired : .lossFound)
+        }
+        if status.diskFault != published.diskFault { outlets.diskChanged?(.fault(status.diskFault)) }
         published = status
         let status = status
         outlets.published.update { box in

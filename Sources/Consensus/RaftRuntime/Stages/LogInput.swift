@@ -8,4 +8,6 @@ package enum LogInput: Sendable {
     case load(Message, first: LogIndex, end: LogIndex)
     /// Entries up to this index are no longer needed.
     case cut(upTo: LogIndex)
+    /// Write the following records to a new segment.
+    case leaveSegment
 }

@@ -1,3 +1,5 @@
+import Glibc
+import Platform
 import RaftCore
 import Synchronization
 import WriteAheadLog
@@ -24,6 +26,12 @@ final class LogStage<Machine: NodeMachine>: Stage {
     /// The newest hard state that was written.
     private var hardState: HardState
     private var failure: NodeFailure?
+    /// The newest write that is appended but not durable.
+    private var unconfirmed: WriteID?
+    /// The segments before this record are to be removed.
+    private var firstKept: RecordLocation?
+    /// Set while the disk refuses writes.
+    private var retryAt: UInt64?
     private var sealAt: UInt64?
     private var lastLook: UInt64 = 0
 
@@ -54,49 +62,63 @@ final class LogStage<Machine: NodeMachine>: Stage {
 
     // Wake up regularly even if there is nothing to seal: another thread may process a batch, which does not wake this
     // stage's thread.
-    var wakeAt: UInt64? { failure == nil ? sealAt ?? lastLook + Self.sealAfterNanoseconds : nil }
+    var wakeAt: UInt64? { failure == nil ? retryAt ?? sealAt ?? lastLook + Self.sealAfterNanoseconds : nil }
 
     func process(_ inputs: inout [LogInput], now: UInt64) {
         guard failure == nil else { return }
         lastLook = now
-        do {
-            if inputs.isEmpty, let due = sealAt, now >= due {
-                try noteApplied()
-                try log.seal()
-                sealAt = nil
-                return
-            }
-            var lastWrite: WriteID?
-            for input in inputs {
-                if case .write(let id, let write) = input {
-                    try append(write)
-                    lastWrite = id
-                }
-            }
-            if let lastWrite {
-                let start = outlets.world.now()
-                try log.synchronize()
-                let taken = outlets.world.now() - start
-                outlets.published.lastSyncNanoseconds.store(taken, ordering: .relaxed)
-                outlets.published.logSyncs.record(taken)
-                consensus.post(.persisted(lastWrite))
-                sealAt = now + Self.sealAfterNanoseconds
-            }
+        do throws(WALError) {
             for input in inputs {
                 switch input {
-                case .write: break
-                case .load(let header, let first, let end): load(header, first: first, end: end)
+                case .write(let id, let write):
+                    try append(write)
+                    unconfirmed = id
                 case .cut(let index): try cut(upTo: index)
+                case .leaveSegment: log.leaveSegment()
+                case .load: break
                 }
             }
+            if now >= retryAt ?? 0 { try writeToDisk(now: now) }
         } catch {
-            if outlets.options.acknowledgesFailedWrites, case .write(let id, _)? = inputs.last {
-                return consensus.post(.persisted(id))
-            }
+            failed(error, now: now)
+        }
+        for case .load(let header, let first, let end) in inputs { load(header, first: first, end: end) }
+    }
+
+    private func writeToDisk(now: UInt64) throws(WALError) {
+        if log.pendingBytes > 0 || unconfirmed != nil {
+            let start = outlets.world.now()
+            try log.synchronize()
+            let taken = outlets.world.now() - start
+            outlets.published.lastSyncNanoseconds.store(taken, ordering: .relaxed)
+            outlets.published.logSyncs.record(taken)
+            if let id = unconfirmed.take() { consensus.post(.persisted(id)) }
+            sealAt = now + Self.sealAfterNanoseconds
+        } else if let due = sealAt, now >= due {
+            try noteApplied()
+            try log.seal()
+            sealAt = nil
+        }
+        // The record of the cut is durable now. The recovery needs it, whatever the oldest segment contains.
+        if let firstKept { try log.cut(before: firstKept) }
+        firstKept = nil
+        if retryAt.take() != nil { consensus.post(.logFault(nil)) }
+    }
+
+    private func failed(_ error: WALError, now: UInt64) {
+        if outlets.options.acknowledgesFailedWrites, let id = unconfirmed.take() {
+            log.resume()
+            return consensus.post(.persisted(id))
+        }
+        // Waiting does not bring back a directory that was removed.
+        guard outlets.options.outlastsDiskFaults, case .io(let cause) = error, cause.errno != ENOENT else {
             let failure = NodeFailure(part: .log, reason: "\(error)")
             self.failure = failure
-            consensus.post(.failed(failure))
+            return consensus.post(.failed(failure))
         }
+        log.resume()
+        if retryAt == nil { consensus.post(.logFault("\(error)")) }
+        retryAt = now + outlets.options.diskRetryNanoseconds
     }
 
     private func append(_ write: Write) throws(WALError) {
@@ -130,9 +152,11 @@ final class LogStage<Machine: NodeMachine>: Stage {
     }
 
     private func append(_ state: HardState) throws(WALError) {
+        let byteCount = LogRecord.byteCount(of: state)
         hardState = state
+        if log.preamble[0].payload.count != byteCount { log.preamble[0].payload = LogRecord.encode(state) }
         log.preamble[0].payload.withUnsafeMutableBytes { LogRecord.write(state, to: $0) }
-        _ = try log.append(kind: LogRecordKind.hardState.record, byteCount: LogRecord.hardStateBytes) {
+        _ = try log.append(kind: LogRecordKind.hardState.record, byteCount: byteCount) {
             LogRecord.write(state, to: $0)
         }
     }
@@ -143,15 +167,17 @@ final class LogStage<Machine: NodeMachine>: Stage {
     /// applied entries are known to be committed and are in the log. With this record, a member that starts without a
     /// majority still knows the commit index.
     private func noteApplied() throws(WALError) {
-        let applied = outlets.published.status.applied
+        let status = outlets.published.status
+        let applied = min(status.applied, status.stableIndex)
         guard applied > hardState.commit, applied <= terms.last.index else { return }
         var state = hardState
         state.commit = applied
         try append(state)
     }
 
-    private func append(_ kind: LogRecordKind, _ payload: [UInt8]) throws(WALError) {
-        _ = try log.append(kind: kind.record, payload)
+    @discardableResult
+    private func append(_ kind: LogRecordKind, _ payload: [UInt8]) throws(WALError) -> RecordLocation {
+        try log.append(kind: kind.record, payload)
     }
 
     /// Requests the entries of an append from disk. The core has already limited their number to the size of a message.
@@ -166,16 +192,12 @@ final class LogStage<Machine: NodeMachine>: Stage {
     }
 
     private func cut(upTo index: LogIndex) throws(WALError) {
-        guard index > base.index, index < terms.last.index, let term = terms.term(at: index) else { return }
-        let count = Int(index.rawValue - base.index.rawValue)
-        let firstKept = locations[count]
+        guard index >= base.index, let term = terms.term(at: index) else { return }
+        locations.removeFirst(Int(index.rawValue - base.index.rawValue))
         base = LogPlace(index: index, term: term)
-        locations.removeFirst(count)
         terms.cut(base: base)
-        // Make this record durable before removing segments. The recovery must know where the log starts, whatever the
-        // oldest segment contains.
-        try append(.cut, LogRecord.encode(base))
-        try log.synchronize()
-        try log.cut(before: firstKept)
+        // A cut refers to the entries around it. If none is left, the log begins anew.
+        let record = try append(locations.isEmpty ? .base : .cut, LogRecord.encode(base))
+        firstKept = locations.first ?? record
     }
 }

@@ -1,3 +1,5 @@
+import Glibc
+import Platform
 import RaftCore
 import WriteAheadLog
 
@@ -20,7 +22,6 @@ final class ReadStage<Machine: NodeMachine>: Stage {
 
     private let reader: LogReader
     private let consensus: any Mailbox<ConsensusInput<Machine>>
-    private var hasFailed = false
 
     init(reader: LogReader, consensus: any Mailbox<ConsensusInput<Machine>>) {
         self.reader = reader
@@ -30,7 +31,7 @@ final class ReadStage<Machine: NodeMachine>: Stage {
     var wakeAt: UInt64? { nil }
 
     func process(_ inputs: inout [ReadInput], now: UInt64) {
-        for input in inputs where !hasFailed { load(input) }
+        for input in inputs { load(input) }
     }
 
     private func load(_ input: ReadInput) {
@@ -51,10 +52,12 @@ final class ReadStage<Machine: NodeMachine>: Stage {
         } catch WALError.notFound {
             // The log was cut in the meantime, so the follower needs a snapshot.
             consensus.post(.loadFailed(to: input.header.to))
+        } catch WALError.io(let error) where error.operation == "open" && error.errno != ENOENT {
+            // A lack of descriptors or memory says nothing about the file.
+            consensus.post(.loadFailed(to: input.header.to))
         } catch {
-            // Acknowledged entries cannot be read back. Stop, because continuing would hide this.
-            hasFailed = true
-            consensus.post(.failed((error as? NodeFailure) ?? NodeFailure(part: .log, reason: "\(error)")))
+            let damage = (error as? NodeFailure)?.reason ?? "\(error)"
+            consensus.post(contentsOf: [.logDamaged(damage), .loadFailed(to: input.header.to)])
         }
     }
 }

@@ -92,7 +92,7 @@ extension RaftError {
         self =
             switch failure {
             case .noLeader, .leaderChanging, .timedOutWithoutLeader: .noLeader
-            case .tooManyRequests: .overloaded
+            case .tooManyRequests, .diskFails: .overloaded
             case .timedOut, .timedOutByLeaderFailure, .timedOutByLostConnection: .timedOut
             case .configurationRefused(let reason): RaftError(reason)
             case .notMember: .removed

@@ -27,7 +27,7 @@ struct PreviousLife<Machine: StateMachine> {
         var log = RecoveredLog(retainAfter: start)
         if unfinished == nil {
             let written = try RecoveredLog(
-                reading: place.log, place.fileSystem, identity: identity, retainAfter: start)
+                reading: place.log, place.fileSystem, identity: identity.bytes, retainAfter: start)
             // A start might treat this as a new member. But it is not known to which member the snapshot belongs, and
             // here a lost log must not go unnoticed.
             if written == nil, snapshot != nil {

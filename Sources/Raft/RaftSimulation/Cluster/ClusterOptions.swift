@@ -45,8 +45,10 @@ package struct ClusterCounts: Sendable {
     package var crashes = 0
     /// How many members have stopped by themselves because of a failing disk.
     package var stops = 0
-    /// How many members have refused to start on damaged disks.
-    package var refusals = 0
+    /// How many times a member has got back what its disks had lost, or has left a damaged log behind.
+    package var repairs = 0
+    /// How many times a member has outlasted a disk that refused writes.
+    package var diskFaults = 0
 
     package init() {}
 }

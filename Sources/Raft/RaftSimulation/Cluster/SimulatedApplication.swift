@@ -19,9 +19,8 @@ package protocol SimulatedApplication: AnyObject, SendableMetatype {
     func open(_ storage: Storage, on disk: any FileSystem) throws -> OpenedMachine<Machine>?
     /// The context of a configuration change that adds this member.
     func context(adding id: NodeID) -> [UInt8]
-    /// Flips one bit of a stored state.
-    /// - Returns: the position of the damage; nil if there is nothing to damage.
-    func rot(_ storage: Storage, _ random: inout RandomSource) throws -> String?
+    /// The storage, if faults can reach it.
+    func faults(of storage: Storage) -> (any FaultyStorage)?
 
     /// Checks the result of an entry that a member has applied. It was already verified that all members apply the same
     /// entry at this place.
@@ -53,4 +52,16 @@ package struct AppliedEntry<Result> {
     package var result: Result?
     /// Whether the result is complete. If not, values that only an answer needs were not computed.
     package var isWhole: Bool
+}
+
+/// The storage of a state that can be damaged and repaired.
+package protocol FaultyStorage: AnyObject {
+    /// Whether it refuses writes.
+    var isFull: Bool { get set }
+    /// Flips one bit.
+    /// - Returns: the position of the damage; nil if there is nothing to damage.
+    func rot(_ random: inout RandomSource) throws -> String?
+    func erase()
+    /// - Returns: a function that puts the present content back.
+    func copy() -> () -> Void
 }

@@ -103,6 +103,7 @@ package final class SimulatedCluster<Application: SimulatedApplication> {
             queue.run(until: min(queue.now + 1_000_000_000, end))
             if queue.steps >= queue.stepsMax { fail("the simulation does not come to an end") }
             compareMembers()
+            noteRepairs()
         }
     }
 
@@ -110,7 +111,6 @@ package final class SimulatedCluster<Application: SimulatedApplication> {
 
     func start(_ member: Member) {
         precondition(member.process == nil, "started twice")
-        guard !member.isLost else { return }
         member.incarnation += 1
         let world = SimulatedWorld(
             queue: queue, paces: [("log", options.logPace), ("flush", options.flushPace)],
@@ -118,6 +118,7 @@ package final class SimulatedCluster<Application: SimulatedApplication> {
         world.slow("log", to: member.slowLogPace)
         let files = ProcessFiles(member.disk)
         do {
+            if member.isStateDamaged { try replaceState(of: member, on: files) }
             guard let opened = try application.open(member.storage, on: files) else {
                 return fail("member \(member.id) has lost its state")
             }
@@ -138,7 +139,42 @@ package final class SimulatedCluster<Application: SimulatedApplication> {
             network.detach(member.id)
             return refused(member, error)
         }
-        if let damage = member.damage { fail("member \(member.id) has started on a damaged disk: \(damage)") }
+    }
+
+    /// Does what the server does with a state that cannot be opened.
+    private func replaceState(of member: Member, on files: ProcessFiles) throws {
+        if (try? application.open(member.storage, on: files)) != nil {
+            fail("member \(member.id) has opened a damaged state: \(member.damage ?? "")")
+        }
+        try LogReplacement(in: logDirectory, files).orderForLostState(identity: member.identity, isCopy: member.isCopy)
+        application.faults(of: member.storage)?.erase()
+        try application.prepareToJoin(member.storage, on: files)
+        member.isStateDamaged = false
+    }
+
+    private func note(_ event: DiskEvent, of member: Member) {
+        switch event {
+        case .lossFound, .logReplaced:
+            if member.damage == nil { fail("member \(member.id) has lost data on a whole disk: \(event)") }
+        case .lossRepaired, .logRenewed: counts.repairs += 1
+        case .logDamaged: break
+        case .fault(nil): counts.diskFaults += 1
+        case .fault:
+            // A real process would not live to see that the power is gone.
+            if !member.disk.isPowered { stopped(member, NodeFailure(part: .log, reason: "no power")) }
+        }
+    }
+
+    /// A repair is over when a start would find neither damage nor a loss.
+    private func noteRepairs() {
+        for member in members where member.damage != nil {
+            guard let status = member.node?.published.status, status.loss == nil, status.leader != nil else { continue }
+            let disk = member.disk.fork(seed: 0)
+            disk.crash()
+            let log = try? RecoveredLog(reading: logDirectory, disk, identity: member.identity, retainAfter: .zero)
+            guard let log, log.hardState.loss == nil, log.hardState.term == status.term else { continue }
+            (member.damage, member.isCopy) = (nil, false)
+        }
     }
 
     private func nodeOptions(of member: Member) -> NodeOptions {
@@ -159,7 +195,7 @@ package final class SimulatedCluster<Application: SimulatedApplication> {
         let network = OneThread(self.network)
         var environment = Member.Node.Environment(
             world: world, fileSystem: files, logDirectory: logDirectory,
-            identity: [UInt8](repeating: UInt8(member.id.rawValue), count: 16),
+            identity: member.identity,
             makeTransport: { receiver in
                 network.value.attach(id, receiver: receiver, world: world)
                 return SimulatedTransport(network: network.value)
@@ -171,16 +207,15 @@ package final class SimulatedCluster<Application: SimulatedApplication> {
                 if member.incarnation == incarnation { cluster.value.stopped(member, failure) }
             })
         environment.segmentBytes = options.segmentBytes
+        environment.replacesDamagedLog = member.damage != nil
+        environment.isCopy = member.isCopy
+        environment.diskChanged = { cluster.value.note($0, of: cluster.value.member(id)) }
         return environment
     }
 
     /// Handles a member that did not start.
     private func refused(_ member: Member, _ error: any Error) {
-        if member.damage != nil {
-            member.isLost = true
-            counts.refusals += 1
-            digest.add(member.id.rawValue << 16)
-        } else if member.hasReasonToFail {
+        if member.hasReasonToFail {
             // The power or the disk failed during the start.
             member.reboot(losingPower: true)
             scheduleRestart(member)

@@ -14,7 +14,7 @@ package final class SimulatedMember<Application: SimulatedApplication> {
     }
 
     package let id: NodeID
-    package let disk: SimulatedDisk
+    package internal(set) var disk: SimulatedDisk
     package let storage: Application.Storage
     package internal(set) var process: Process?
     /// Increases when a process starts or ends, so that an action meant for one process does not affect the next.
@@ -23,10 +23,11 @@ package final class SimulatedMember<Application: SimulatedApplication> {
     package private(set) var mayFail = false
     /// How many disk calls had failed before the fault was injected.
     private var failedCallsBefore = 0
-    /// What was damaged on its disks while the member was down. It must refuse to start.
+    /// What was damaged on its disks, until the member has repaired it.
     var damage: String?
-    /// Whether the member has refused to start on its damaged disks. Then it is lost for good.
-    package internal(set) var isLost = false
+    /// Whether the next start must find damage in the state, or takes place on an old copy.
+    var isStateDamaged = false
+    var isCopy = false
     /// Whether the member belongs, or has belonged, to a configuration in force. A machine that was created to be added
     /// may not have joined yet.
     package internal(set) var hasJoined: Bool
@@ -44,6 +45,7 @@ package final class SimulatedMember<Application: SimulatedApplication> {
         self.driftMillionths = driftMillionths
     }
 
+    var identity: [UInt8] { [UInt8](repeating: UInt8(id.rawValue), count: 16) }
     package var node: Node? { process?.node }
     package var isRunning: Bool { process != nil }
 
@@ -51,6 +53,13 @@ package final class SimulatedMember<Application: SimulatedApplication> {
         failedCallsBefore = disk.failedCalls
         mayFail = true
         disk.inject(plan)
+    }
+
+    /// Ends the faults of a disk that has its power.
+    func mendDisk() {
+        guard disk.isPowered else { return }
+        disk.inject(FaultPlan())
+        mayFail = false
     }
 
     /// Restarts the machine. Its disk has no more faults after that.

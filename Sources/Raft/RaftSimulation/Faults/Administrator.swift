@@ -6,7 +6,6 @@ import RaftRuntime
 /// Simulates the administrator of a running cluster.
 ///
 /// It adds, promotes, demotes, removes and replaces members, sometimes several in one step, and transfers leadership.
-/// It also replaces a member whose disks were damaged.
 package final class Administrator<Application: SimulatedApplication> {
     package typealias Member = SimulatedMember<Application>
 
@@ -17,15 +16,15 @@ package final class Administrator<Application: SimulatedApplication> {
 
     private let cluster: SimulatedCluster<Application>
     private var isStopped = false
-    private var hasRotted = false
+    /// Set where disks get damaged: with fewer voters, nobody could repair them.
+    var keepsThreeVoters = false
     package private(set) var changesAsked = 0
     /// The voters of the configuration that was requested last.
     private(set) var newestAskedVoters: [NodeID] = []
 
     package init(cluster: SimulatedCluster<Application>) { self.cluster = cluster }
 
-    /// Begins no new changes, but completes those in progress: leaves a joint configuration, and replaces a lost
-    /// member.
+    /// Begins no new changes, but completes those in progress: leaves a joint configuration.
     func stop() { isStopped = true }
 
     func start() { tidyUp() }
@@ -47,8 +46,7 @@ package final class Administrator<Application: SimulatedApplication> {
 
     func change(_ random: inout RandomSource, tell: (String) -> Void) {
         let configuration = cluster.configuration
-        // No other changes while a lost member is being replaced.
-        guard !isStopped, !hasRotted else { return }
+        guard !isStopped else { return }
         if configuration.isJoint {
             guard !configuration.leavesAutomatically else { return }
             tell("the joint configuration is to be left")
@@ -71,6 +69,8 @@ package final class Administrator<Application: SimulatedApplication> {
             joining = new.id
             steps.append(MemberChange(.addVoter, new.id))
         }
+        // Changes may overtake each other, so it is not enough to count the present voters.
+        if keepsThreeVoters { steps.removeAll { $0.node <= 3 } }
         guard !steps.isEmpty else { return }
         newestAskedVoters = voters
         let transition: ConfigurationChange.Transition =
@@ -143,7 +143,7 @@ package final class Administrator<Application: SimulatedApplication> {
 
     /// Returns a machine that is not a member: an unused one, or a new one.
     private func machine() -> Member? {
-        if let idle = cluster.members.first(where: { !$0.hasJoined && !$0.isLost }) { return idle }
+        if let idle = cluster.members.first(where: { !$0.hasJoined }) { return idle }
         return cluster.members.count < Self.machinesMax ? cluster.addMachine() : nil
     }
 
@@ -165,46 +165,5 @@ package final class Administrator<Application: SimulatedApplication> {
         guard !doors.isEmpty, let node = doors[random.below(doors.count)].node else { return }
         tell("leadership is to go to member \(target)")
         node.transferLeadership(to: target)
-    }
-
-    // MARK: Damage
-
-    /// Kills a member, flips a bit on its disk, and starts it again, which it must refuse. Then the member is replaced.
-    /// This happens to only one member for each seed, so that a quorum always has intact disks.
-    func rot(
-        _ member: Member, inLog: Bool, _ source: RandomSource, tell: (String) -> Void
-    ) {
-        let configuration = cluster.configuration
-        guard !isStopped, !hasRotted, member.isRunning, !member.mayFail, !configuration.isJoint,
-            configuration.voters.count >= 3, configuration.contains(member.id)
-        else { return }
-        var random = source
-        cluster.crash(member, powerCut: false)
-        do {
-            let damage =
-                inLog
-                ? LogRot.flip(in: member.disk, cluster.logDirectory, &random)
-                : try cluster.application.rot(member.storage, &random)
-            guard let damage else { return cluster.scheduleRestart(member) }
-            tell("member \(member.id) is killed, and meanwhile there rots \(damage)")
-            member.damage = damage
-        } catch {
-            return cluster.fail("the state of member \(member.id) cannot be read: \(error)")
-        }
-        hasRotted = true
-        cluster.scheduleRestart(member)
-        guard let new = cluster.addMachine() else { return }
-        replace(member.id, by: new.id)
-    }
-
-    private func replace(_ lost: NodeID, by new: NodeID) {
-        cluster.queue.schedule(after: 1_500_000_000) { [self] in
-            let configuration = cluster.configuration
-            if !configuration.contains(lost), configuration.voters.contains(new), !configuration.isJoint { return }
-            let change = ConfigurationChange(
-                changes: [MemberChange(.remove, lost), MemberChange(.addVoter, new)], context: context(of: new))
-            ask(change, through: Int(cluster.queue.now / 1_000 % 64))
-            replace(lost, by: new)
-        }
     }
 }

@@ -17,9 +17,11 @@ package struct Fault: Sendable {
         case isolation, deafness, muteness, partition, badNetwork
         // Disks.
         case slowDisk, failingWrite, failingSynchronize, failingRead, fullDisk
-        case rotInLog, rotInState
+        case fullEngine, rotInLog, rotInState, rotInOpenLog, oldCopy, lossBehindLeader
         // Actions of the administrator.
         case membership, transfer
+
+        var isDamage: Bool { [.rotInLog, .rotInState, .rotInOpenLog, .oldCopy, .lossBehindLeader].contains(self) }
     }
 
     package var kind: Kind

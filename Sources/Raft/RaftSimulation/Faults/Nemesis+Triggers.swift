@@ -81,7 +81,6 @@ extension Nemesis {
     }
 
     private func hit(_ member: Member, after event: ClusterEvent, _ random: inout RandomSource) {
-        guard !member.isLost else { return }
         switch (event, random.below(10)) {
         case (.handover, 0..<6): cut(off: member, .deafness, &random)
         case (.configurationSent, 0..<6): cut(off: member, .isolation, &random)
@@ -211,7 +210,7 @@ extension Nemesis {
         for (_, bringBack) in turns.away { bringBack() }
     }
 
-    private var electionTimeout: UInt64 {
+    var electionTimeout: UInt64 {
         cluster.options.electionTimeoutNanoseconds
     }
 

@@ -1,23 +1,22 @@
 import Platform
 import PlatformSimulation
 import RaftCore
+import RaftRuntime
 
 /// Injects a schedule of faults into a cluster, and ends all of them when the cluster should recover.
-///
-/// It never starts a member with an older copy of its disks, because no cluster can survive that: the member would have
-/// forgotten votes and acknowledged entries that others rely on. A power cut loses only what was never promised.
 package final class Nemesis<Application: SimulatedApplication> {
     package typealias Member = SimulatedMember<Application>
 
     let cluster: SimulatedCluster<Application>
     let administrator: Administrator<Application>
-    private let schedule: [Fault]
+    let schedule: [Fault]
     private var isStopped = false
     /// The triggers that wait for events in the cluster.
     var triggers: [Trigger<Application>] = []
     /// The current series of failing leaders. There is only one at a time, so that enough members are left.
     var turns: LeadersInTurn<Application>?
     var isRestartingBehindLeader = false
+    var isLosingBehindLeader = false
     private var networkChanges = 0
     package private(set) var count = 0
     /// A readable list of what was done.
@@ -30,6 +29,7 @@ package final class Nemesis<Application: SimulatedApplication> {
         self.cluster = cluster
         self.administrator = administrator
         self.schedule = schedule
+        administrator.keepsThreeVoters = schedule.contains { $0.kind.isDamage }
     }
 
     func start() {
@@ -50,6 +50,7 @@ package final class Nemesis<Application: SimulatedApplication> {
         for member in cluster.members {
             if member.mayFail { cluster.crash(member, powerCut: true) }
             cluster.slowLog(of: member, to: nil)
+            cluster.application.faults(of: member.storage)?.isFull = false
             cluster.resume(member)
             if !member.isRunning { cluster.start(member) }
         }
@@ -68,7 +69,7 @@ package final class Nemesis<Application: SimulatedApplication> {
     private func inject(_ fault: Fault) {
         var random = RandomSource(seed: fault.seed)
         // Usually choose a current member, sometimes a removed one.
-        let present = cluster.members.filter { !$0.isLost && (cluster.isPresent($0) || random.oneIn(8)) }
+        let present = cluster.members.filter { cluster.isPresent($0) || random.oneIn(8) }
         guard !present.isEmpty else { return }
         var member = present[random.below(present.count)]
         // Choose the leader more often than other members.
@@ -111,8 +112,11 @@ package final class Nemesis<Application: SimulatedApplication> {
         case .isolation, .deafness, .muteness: cut(off: member, fault.kind, &random)
         case .partition: partition(&random)
         case .badNetwork: worsenNetwork(&random)
-        case .rotInLog, .rotInState:
-            administrator.rot(member, inLog: fault.kind == .rotInLog, random, tell: tell)
+        case .rotInLog, .rotInState: rot(member, inLog: fault.kind == .rotInLog, &random)
+        case .rotInOpenLog: rotOpenLog(of: member, &random)
+        case .oldCopy: restoreOldCopy(of: member, &random)
+        case .lossBehindLeader: loseBehindLeader(&random)
+        case .fullEngine: fillEngine(of: member, &random)
         case .membership: administrator.change(&random, tell: tell)
         case .transfer: administrator.transfer(&random, tell: tell)
         }
@@ -164,6 +168,20 @@ package final class Nemesis<Application: SimulatedApplication> {
             kind == .fullDisk
                 ? "the disk of \(name) is full" : "\(kind.rawValue) at call \(call) of the disk of \(name)")
         member.inject(plan)
+        guard cluster.options.node.outlastsDiskFaults, kind != .powerCutWhileWriting else { return }
+        let incarnation = member.incarnation
+        after(500_000_000 + random.next() % 4_000_000_000) {
+            if member.incarnation == incarnation { member.mendDisk() }
+        }
+    }
+
+    private func fillEngine(of member: Member, _ random: inout RandomSource) {
+        guard cluster.options.node.outlastsDiskFaults, let storage = cluster.application.faults(of: member.storage)
+        else { return }
+        let time = 100_000_000 + random.next() % 4_000_000_000
+        tell("the engine of member \(member.id) is full for \(time / 1_000_000) ms")
+        storage.isFull = true
+        after(time) { storage.isFull = false }
     }
 
     // MARK: Network

@@ -95,8 +95,7 @@ package struct SimulationRun<Clients: SimulatedClients> {
 
     /// Whether a later write was acknowledged and the administrator's changes are complete.
     private var hasRecovered: Bool {
-        cluster.isConfigurationSettled && !cluster.members.contains { cluster.isPresent($0) && $0.isLost }
-            && clients.firstAcknowledgement != nil
+        cluster.isConfigurationSettled && clients.firstAcknowledgement != nil
     }
 
     /// Sends writes regularly, without waiting for answers. The normal clients may be waiting at a member that is cut
@@ -176,9 +175,8 @@ package struct SimulationRun<Clients: SimulatedClients> {
     /// Checks that the cluster has one leader, that every healthy member answers, and that all have the same state.
     private func checkAgreement(without cutOff: NodeID?) {
         let healthy = healthyMembers(without: cutOff)
-        if let lost = healthy.first(where: \.isLost) {
-            return cluster.fail(
-                "member \(lost.id), which has lost its disks, is not replaced: " + standing(of: healthy))
+        if let lost = healthy.first(where: { $0.node?.published.status.loss != nil }) {
+            return cluster.fail("member \(lost.id) is not repaired: " + standing(of: healthy))
         }
         var answers = 0
         for member in healthy { clients.read(through: member) { answers += 1 } }

@@ -59,7 +59,7 @@ final class StateMachineApplication<User: StateMachine>: SimulatedApplication {
 
     func context(adding id: NodeID) -> [UInt8] { RosterCodec.encode([peer(id)]) }
 
-    func rot(_ storage: Storage, _ random: inout RandomSource) -> String? { nil }
+    func faults(of storage: Storage) -> (any FaultyStorage)? { nil }
 
     // MARK: What is right
 

@@ -54,7 +54,7 @@ extension GRPCStatus {
         switch error {
         case .refused(.requestTooLarge), .refused(.noSpace): self.init(error)
         case .refused(let error): self.init(.unknown, error.message)
-        case .undecided, .damaged, .overLimit, .unaudited: self.init(error)
+        case .undecided, .damaged, .overLimit, .lowMemory, .unaudited: self.init(error)
         }
     }
 }

@@ -88,6 +88,18 @@ package final class MemberRoster: Sendable {
         tell()
     }
 
+    /// Lets a member without a state answer one that has dialled it, over the same connection.
+    package func meet(_ id: NodeID) {
+        let isNew = state.withLock { state in
+            guard state.membership.members.isEmpty, !state.hints.contains(where: { $0.node == id }) else {
+                return false
+            }
+            state.hints.append(PeerAddress(node: id, endpoints: []))
+            return true
+        }
+        if isNew { tell() }
+    }
+
     /// On the thread that applies.
     package func update(_ new: ReplicaMembership, now: NIODeadline = .now()) -> News {
         let (old, news) = state.withLock { state in

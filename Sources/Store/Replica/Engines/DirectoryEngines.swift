@@ -104,6 +104,26 @@ package final class DirectoryEngines: EngineProvider {
         return try openAndRemember(path)
     }
 
+    /// Where a damaged state stays, for the case that no other member can help.
+    package var keptPath: String { "\(directory)/damaged" }
+
+    /// Moves the state out of the way, so that ``openCurrent()`` creates an empty one.
+    package func setAside() throws {
+        current.withLock { $0.take() }?.close()
+        try fileSystem.createDirectory(keptPath)
+        // The newest one last, so that a crash does not leave an older one in its place.
+        for number in try fileSystem.list(directory).compactMap(number(of:)).sorted() {
+            let kept = "\(keptPath)/state-\(number)"
+            // After a second damage, the state from before the first one is worth more.
+            if fileSystem.exists(kept) {
+                try fileSystem.removeTree(statePath(number))
+            } else {
+                try fileSystem.rename(statePath(number), to: kept)
+            }
+        }
+        try fileSystem.synchronizeDirectory(directory)
+    }
+
     private func openAndRemember(_ path: String) throws -> any StorageEngine {
         let engine = try chosen.open(path)
         current.withLock { $0 = engine }

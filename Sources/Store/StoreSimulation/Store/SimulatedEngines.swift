@@ -1,15 +1,21 @@
 import MVCC
 package import Platform
+import RaftSimulation
 package import Replica
 package import StorageEngine
 
 /// The engines of a simulated member. Committed data in the current engine survives a crash; a staged engine does not.
-package final class SimulatedEngines: EngineProvider, @unchecked Sendable {
+package final class SimulatedEngines: EngineProvider, FaultyStorage, @unchecked Sendable {
     // Only the simulation's single thread uses these.
     fileprivate var durable = MemoryEngine.Image()
     fileprivate var current: SimulatedEngine?
+    package var isFull = false
 
     package init() {}
+
+    package func erase() { (durable, current, isFull) = (MemoryEngine.Image(), nil, false) }
+
+    package func copy() -> () -> Void { { [unowned self, durable] in (self.durable, current) = (durable, nil) } }
 
     package func openCurrent() throws -> any StorageEngine {
         // A new process gets its own engine with the durable data.
@@ -74,6 +80,7 @@ private final class SimulatedEngine: StorageEngine, @unchecked Sendable {
     }
 
     func commit(_ overlay: TreeSet) throws(EngineError) {
+        if engines.isFull { throw .full("the simulated engine is full") }
         try memory.commit(overlay)
         remember()
     }

@@ -66,9 +66,7 @@ package final class StoreApplication: SimulatedApplication {
 
     package func context(adding id: NodeID) -> [UInt8] { MembershipContext(member: record(of: id)).encode() }
 
-    package func rot(_ storage: SimulatedEngines, _ random: inout RandomSource) throws -> String? {
-        try storage.rot(&random)
-    }
+    package func faults(of storage: SimulatedEngines) -> (any FaultyStorage)? { storage }
 
     // MARK: What is right
 

@@ -1,0 +1,56 @@
+import Logging
+import MVCC
+import RaftRuntime
+import Replica
+
+/// Reads the log and the state again and again, so that damage is repaired before a second member has some too.
+struct Scrubber: Sendable {
+    let node: RaftNode<KeyValueMachine>
+    let engines: DirectoryEngines
+    /// The share of the time in which it reads.
+    let percent: Int
+    let logger: Logger
+
+    /// The pause between two passes. It keeps an idle member with little data idle.
+    private static let rest = Duration.seconds(3)
+    /// The share of the time after a snapshot has failed: its receiver may have refused damaged rows.
+    private static let urgentPercent = 25
+
+    func run(_ thread: BackgroundThread) {
+        var failedSnapshots = 0
+        // Snapshots that keep failing after an urgent pass fail for a reason at their receiver.
+        var keepFailing = false
+        while thread.sleep(for: Self.rest) {
+            let failedBefore = node.published.status.failedSnapshots
+            var stepStart = ContinuousClock.now
+            do {
+                try pass {
+                    let isUrgent = !keepFailing && node.published.status.failedSnapshots > failedSnapshots
+                    let share = isUrgent ? max(percent, Self.urgentPercent) : percent
+                    // A step during which the whole process stood still must not cause a long pause.
+                    let taken = min(.now - stepStart, Duration.milliseconds(100))
+                    defer { stepStart = .now }
+                    return thread.sleep(for: taken * (100 - share) / share)
+                }
+            } catch {
+                return node.fail(NodeFailure(part: .engine, reason: "the scrubber has found the state \(error)"))
+            }
+            keepFailing = failedBefore > failedSnapshots
+            failedSnapshots = failedBefore
+        }
+    }
+
+    /// - Parameter pause: called after each step. It returns false to end the pass.
+    private func pass(pause: () -> Bool) throws(StateError) {
+        let start = ContinuousClock.now
+        for segment in node.logSegments {
+            node.scrubLog(segment: segment)
+            guard pause() else { return }
+        }
+        // An engine reads on from files that were removed. Look twice, because a snapshot may be replacing them.
+        if (0..<2).allSatisfy({ _ in (try? engines.holdsState()) == false }) { throw .corrupt("its files are gone") }
+        var scrub = StateScrub()
+        while try scrub.step(in: node.published.view.store) { guard pause() else { return } }
+        logger.debug("the scrubber has read everything", metadata: ["took": "\(ContinuousClock.now - start)"])
+    }
+}

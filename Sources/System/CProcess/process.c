@@ -1,0 +1,91 @@
+#define _GNU_SOURCE
+#include "CProcess.h"
+
+#include <execinfo.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <malloc.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+static char program[PATH_MAX];
+static char *const *program_arguments;
+static char **environment;
+static char cause[1024] = MARTLET_RESTART_VARIABLE "=";
+static atomic_char restart_mark;
+static atomic_flag is_restarting = ATOMIC_FLAG_INIT;
+static struct sigaction actions_before[NSIG];
+
+void martlet_prepare_restart(char *const *arguments) {
+    if (readlink("/proc/self/exe", program, sizeof program - 1) < 0) return;
+    program_arguments = arguments;
+    unsetenv(MARTLET_RESTART_VARIABLE);
+    size_t count = 0;
+    while (environ[count]) count++;
+    environment = calloc(count + 2, sizeof *environment);
+    if (!environment) return;
+    memcpy(environment, environ, count * sizeof *environment);
+    environment[count] = cause;
+}
+
+void martlet_allow_restart(char mark) { restart_mark = mark; }
+
+void martlet_restart(const char *reason) {
+    char mark = restart_mark;
+    if (!mark || !environment) return;
+    // Several threads may meet the same damage. The first one ends the others.
+    while (atomic_flag_test_and_set(&is_restarting)) sleep(1);
+    size_t start = sizeof MARTLET_RESTART_VARIABLE;
+    cause[start] = mark;
+    strncpy(cause + start + 1, reason, sizeof cause - start - 2);
+    // LMDB lets its descriptor be inherited, and a handler's signal would stay blocked.
+    close_range(3, ~0U, CLOSE_RANGE_CLOEXEC);
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL);
+    execve(program, program_arguments, environment);
+    // The file is gone, but the system still has the running program.
+    execve("/proc/self/exe", program_arguments, environment);
+    atomic_flag_clear(&is_restarting);
+}
+
+void martlet_restart_or_exit(const char *reason) {
+    martlet_restart(reason);
+    struct iovec line[] = {{"Error: ", 7}, {(char *)reason, strlen(reason)}, {"\n", 1}};
+    writev(STDERR_FILENO, line, 3);
+    _exit(1);
+}
+
+static void crashed(int number, siginfo_t *information, void *context) {
+    // Another process that sends such a signal wants this one to end.
+    if (restart_mark && (information->si_code > 0 || information->si_pid == getpid())) {
+        void *frames[32];
+        backtrace_symbols_fd(frames, backtrace(frames, 32), STDERR_FILENO);
+        martlet_restart(number == SIGSEGV ? "the process has crashed (SIGSEGV)" : "the process has crashed (SIGABRT)");
+    }
+    sigaction(number, &actions_before[number], NULL);
+    raise(number);
+}
+
+void martlet_restart_after_crashes(void) {
+    if (!environment) return;
+    // The first call loads a library, which a handler must not do.
+    void *frame;
+    backtrace(&frame, 1);
+    struct sigaction action = {.sa_sigaction = crashed, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+    sigaction(SIGSEGV, &action, &actions_before[SIGSEGV]);
+    sigaction(SIGABRT, &action, &actions_before[SIGABRT]);
+}
+
+uint64_t martlet_birth_time(const char *path) {
+    struct statx status;
+    if (statx(AT_FDCWD, path, 0, STATX_BTIME, &status) != 0 || !(status.stx_mask & STATX_BTIME)) return 0;
+    return (uint64_t)status.stx_btime.tv_sec * 1000000000 + status.stx_btime.tv_nsec;
+}
+
+void martlet_release_free_memory(void) { malloc_trim(0); }
