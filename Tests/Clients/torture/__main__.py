@@ -12,6 +12,9 @@ import signal
 import statistics
 import sys
 import time
+import traceback
+
+import grpc
 
 from support.processes import ETCD, MARTLET, scratch
 from torture.clients import Client
@@ -37,6 +40,8 @@ class Seen:
     by_hand: int = 0
 
     def __str__(self):
+        if not self.gaps:
+            return "0" + " | -" * 5
         spared = f"{self.errors.total()} | {self.slowest * 1000:,.0f}" if self.slowest else "- | -"
         gaps = f"{statistics.median(self.gaps) * 1000:,.0f} | {max(self.gaps) * 1000:,.0f}"
         healing = f"{self.by_hand} by hand" if self.by_hand else f"{self.healing:.1f}"
@@ -86,15 +91,13 @@ def check(members, clients):
     answers = [member.connection.call("etcdserverpb.Maintenance/HashKV", {"revision": last}) for member in members]
     if len({answer["hash"] for answer in answers}) > 1:
         wrong.append("the members' hashes differ")
-    for client in clients:
-        client.connection.channel.close()
     return len(calls), wrong
 
 
 def torture(name, program, hosts, faults, seen):
     """Injects the faults into one new cluster."""
     with contextlib.ExitStack() as stack:
-        directory = scratch(name)
+        directory = scratch(f"{name}-{sum(len(each.gaps) for each in seen.values())}")
         members = [stack.enter_context(Member(program, number, hosts, directory)) for number in hosts.numbers]
         for member in members:
             member.start()
@@ -103,6 +106,9 @@ def torture(name, program, hosts, faults, seen):
         time.sleep(2.5)
         clients = {member: Client([member.endpoint]) for member in members}
         clients[None] = Client([member.endpoint for member in members])
+        for client in clients.values():
+            stack.callback(client.connection.channel.close)
+            stack.callback(client.finish)
         for fault in sorted(faults, key=lambda fault: fault.is_last):
             time.sleep(random.random() / 10)
             inject(fault, members, clients, seen[fault])
@@ -129,14 +135,19 @@ def main():
     gc.disable()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
-    results = {}
+    results, broken = {}, []
     with network() as hosts:
         for name, program, rounds in [("Martlet", MARTLET, options.rounds), ("etcd", ETCD, options.etcd_rounds)]:
             faults = [fault for fault in kinds for _ in range(math.ceil(rounds / fault.rarity))]
             random.Random(options.seed).shuffle(faults)
             seen, calls, wrong = collections.defaultdict(Seen), 0, []
             for first in range(0, len(faults), FAULTS_PER_CLUSTER):
-                count, found = torture(name, program, hosts, faults[first : first + FAULTS_PER_CLUSTER], seen)
+                try:
+                    count, found = torture(name, program, hosts, faults[first : first + FAULTS_PER_CLUSTER], seen)
+                except (Unhealthy, AssertionError, OSError, grpc.RpcError) as error:
+                    traceback.print_exc()
+                    count, found = 0, []
+                    broken.append(f"{name}: a cluster was given up unchecked ({error!r:.100}); KEEP=1 keeps its logs")
                 calls, wrong = calls + count, wrong + found
                 results[name] = seen, calls, wrong
 
@@ -149,11 +160,15 @@ def main():
         faults = sum(len(each.gaps) for each in seen.values())
         print(f"- {name}: {faults:,} faults, {calls:,} calls, {len(wrong)} lost writes or wrong answers.")
 
+    for line in broken:
+        print(f"- {line}")
+
     seen, _, failures = results["Martlet"]
+    failures += [line for line in broken if line.startswith("Martlet")]
     for fault in kinds:
         failures += [f"{fault.name}: {count} times {error}" for error, count in seen[fault].errors.items()]
         gaps = seen[fault].gaps
-        if fault.gaps and (statistics.median(gaps) > fault.gaps[0] or max(gaps) > fault.gaps[1]):
+        if fault.gaps and gaps and (statistics.median(gaps) > fault.gaps[0] or max(gaps) > fault.gaps[1]):
             failures.append(f"{fault.name}: the gaps are longer than {fault.gaps[0]} s (p50) or {fault.gaps[1]} s")
         if seen[fault].by_hand or seen[fault].healing > HEALING_SECONDS:
             failures.append(f"{fault.name}: a member has not come back by itself in {HEALING_SECONDS} s")
@@ -162,7 +177,4 @@ def main():
     sys.exit(1 if failures else 0)
 
 
-try:
-    main()
-except Unhealthy:
-    sys.exit("torture: the cluster has not recovered; KEEP=1 keeps the members' logs")
+main()

@@ -57,6 +57,7 @@ class Member:
         if self.process:
             self.end(signal.SIGKILL)
         run("umount", self.disk)
+        self.disk.with_suffix(".img").unlink()
 
     def start(self, *extra):
         peers = {number: f"http://{self.hosts.address(number)}:2380" for number in self.hosts.numbers}
