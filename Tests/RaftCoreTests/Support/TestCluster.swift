@@ -241,8 +241,8 @@ struct TestCluster {
             #if MARTLET_MUTATIONS
                 let log = members[at].log
             #else
-                // Only what is on the disk is given out.
-                let log = members[at].disk.log
+                // Only what is on the disk is given out, unless the disk fails.
+                let log = members[at].core.isDiskFailing ? members[at].log : members[at].disk.log
             #endif
             let entry = log.first { $0.index.rawValue == index }!
             members[at].applied = index
