@@ -5,7 +5,7 @@ LIBRARIES := $(shell pkg-config --cflags --libs libnghttp2 libssl libcrypto)
 
 all: $(OUT)/loadgen $(OUT)/baseline
 
-$(OUT)/loadgen: loadgen.c http2.c http2.h histogram.h protobuf.h Makefile
+$(OUT)/loadgen: loadgen.c http2.c http2.h histogram.h pods.h protobuf.h servers.h Makefile
 	@mkdir -p $(OUT)
 	$(CC) $(CFLAGS) -o $@ loadgen.c http2.c $(LIBRARIES)
 

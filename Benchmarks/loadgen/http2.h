@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { methodsMax = 8 };
+enum { methodsMax = 10 };
 
 struct buffer {
     uint8_t *bytes;

@@ -13,6 +13,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -25,16 +26,20 @@
 
 #include "histogram.h"
 #include "http2.h"
+#include "pods.h"
 #include "protobuf.h"
+#include "servers.h"
 
 // MARK: options
 
-enum operation { opPut, opRange, opScan, opMix, opTxnPut, opTxnRead, opLease, opKeepAlive, opWatch };
+enum operation { opPut, opRange, opScan, opMix, opTxnPut, opTxnRead, opLease, opKeepAlive, opWatch,
+                 opKubernetes, opPage, opChurn, opList, opReplay, opIdle };
 static const char *const operationNames[] = {
-    "put", "range", "scan", "mix", "txn-put", "txn-read", "lease", "keepalive", "watch"};
+    "put", "range", "scan", "mix", "txn-put", "txn-read", "lease", "keepalive", "watch",
+    "kubernetes", "page", "churn", "list", "replay", "idle"};
 
 enum method { methodPut, methodRange, methodTxn, methodGrant, methodRevoke, methodKeepAlive, methodWatch,
-              methodAuthenticate };
+              methodAuthenticate, methodDelete, methodRangeStream };
 static const char *const paths[] = {
     [methodPut] = "/etcdserverpb.KV/Put",
     [methodRange] = "/etcdserverpb.KV/Range",
@@ -44,6 +49,8 @@ static const char *const paths[] = {
     [methodKeepAlive] = "/etcdserverpb.Lease/LeaseKeepAlive",
     [methodWatch] = "/etcdserverpb.Watch/Watch",
     [methodAuthenticate] = "/etcdserverpb.Auth/Authenticate",
+    [methodDelete] = "/etcdserverpb.KV/DeleteRange",
+    [methodRangeStream] = "/etcdserverpb.KV/RangeStream",
 };
 
 enum { endpointsMax = 64, prefixMax = 64, valueMax = 1 << 20, threadsMax = 64, connectionsMax = 10000,
@@ -73,8 +80,8 @@ static struct {
     int servers[serversMax], serverCount;
     const char *prefix;
     size_t prefixSize;
-    uint64_t keys, span, limit, count;
-    bool sequential, serializable;
+    uint64_t keys, span, limit, count, revision, podVersion;
+    bool sequential, serializable, withoutPrevious;
     size_t valueSize;
     int writePercent;
     double duration, warmup, timeout;
@@ -96,6 +103,11 @@ static const char usage[] =
     "        lease: grants a lease, revokes it, and so on; keepalive: --leases leases a stream, each renewed without\n"
     "        pause; watch: --watchers watchers a stream, fed by --writers puts in flight, where each event delivered\n"
     "        to one watcher is one operation and latency is from the put's departure to the event's arrival\n"
+    "        kubernetes: creates all keys (not measured), then txn-put on them, with one watcher of the prefix;\n"
+    "        page: the prefix's first --limit keys, and the count, which must be --keys;\n"
+    "        churn: --count writes all over the keys: a third delete a key, the others create one between two;\n"
+    "        list: all keys once, by RangeStream, or in pages of --limit; replay: --count events from --revision on;\n"
+    "        idle: reads one key, then only keeps its connection\n"
     "  --cacert FILE     speak TLS, and trust the authorities in this PEM file (clear text)\n"
     "  --user NAME:PASSWORD   log in once, at the first endpoint, and send the token with every request (nobody)\n"
     "  --connections N   spread over the endpoints in turn (1)\n"
@@ -107,6 +119,9 @@ static const char usage[] =
     "  --value-size B    (256)\n"
     "  --span S          keys of one scan (1000)\n"
     "  --limit L         scan to the prefix's end with this limit, instead of a span\n"
+    "  --revision R      for page and list (the newest), and for replay\n"
+    "  --pods V          values are JSON of 10 to 20 KB: put writes version V of each key, list expects that one\n"
+    "  --no-prev-kv      the watcher of kubernetes or replay does not ask for the values before\n"
     "  --serializable    local reads instead of linearizable ones\n"
     "  --write-percent P for mix (10)\n"
     "  --writers W       for watch (8)\n"
@@ -114,9 +129,9 @@ static const char usage[] =
     "  --watched-keys K  watcher i watches key i modulo K, and only these keys are put (0: all watch all keys)\n"
     "  --leases N        leases of one stream, for keepalive (1)\n"
     "  --rate R          operations begun a second, at even intervals whatever comes back: puts of watch, renewals\n"
-    "                    of keepalive (as fast as they go)\n"
+    "                    of keepalive, or put on one connection (as fast as they go)\n"
     "  --server-pids P,P...   their CPU time, without the set-up of watch and keepalive (server_cpu_seconds)\n"
-    "  --duration S      measured seconds (5), after --warmup S (0)\n"
+    "  --duration S      measured seconds (5), after --warmup S (0); SIGUSR1 ends them early\n"
     "  --count N         stop after N successes instead; failed operations are repeated\n"
     "  --deadline MS     grpc-timeout of each request, kept on this side too (none)\n"
     "  --timeout S       give up altogether after this long (60)\n"
@@ -126,7 +141,14 @@ static const char usage[] =
 // MARK: state
 
 enum slotState { slotIdle, slotBusy, slotPaused };
-enum slotRole { roleUnary, roleKeepAlive, roleWatcher };
+/// The follower is the one watcher of kubernetes and replay, which must get every revision.
+enum slotRole { roleUnary, roleKeepAlive, roleWatcher, roleFollower };
+
+/// The start of a value of kubernetes. With it, the follower checks an event without a lookup.
+struct note {
+    uint64_t key, sentAt;
+    int64_t revisionBefore;
+};
 
 /// What one watcher has been told.
 struct watcher {
@@ -141,10 +163,12 @@ struct slot {
     struct link *link;
     enum slotState state;
     enum slotRole role;
-    enum operation operation;  // of this request: put, range, scan, txn-put, txn-read or lease
+    enum operation operation;  // of this request
     bool mustRepeat, ready, malformed;
     uint64_t number;  // among all slots of its role
     uint64_t key, startedAt, resumeAt;
+    uint64_t prepared;  // requests that succeeded in the set-up of kubernetes or idle
+    bool counted;       // of page and list: the message with the count has come
 
     struct watcher *watchers;
 
@@ -183,7 +207,7 @@ struct link {
 enum { grpcFailedPrecondition = 9, grpcCodes = 18 };
 
 struct tally {
-    uint64_t operations, all, puts, events;
+    uint64_t operations, all, puts, events, podBytes;
     uint64_t grpc[grpcCodes], http, reset, empty, wrong, timeout, connection;
     int64_t revisionLow, revisionHigh;
     char text[160];
@@ -222,15 +246,16 @@ static bool isPacing, isLate;
 static int64_t *modRevisions;
 // Of --user.
 static char *token;
-// The servers' CPU time when the load began, and at its end.
-static double serverSecondsBefore, serverSecondsAfter;
+// The follower: the last revision that it has, and how far it was behind at most.
+static int64_t followed, lagRevisions;
+static uint64_t lagTime;
+// The servers' CPU time during the load, and their anonymous memory at its end, with all connections still open.
+static struct cpu serverCPU;
+static bool countsCPU;
+static uint64_t serverBytes;
 
 static uint64_t random_below(struct worker *w, uint64_t bound) {
-    uint64_t z = (w->random += 0x9e3779b97f4a7c15u);  // splitmix64
-    z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9u;
-    z = (z ^ z >> 27) * 0x94d049bb133111ebu;
-    z ^= z >> 31;
-    return (uint64_t)((unsigned __int128)z * bound >> 64);
+    return (uint64_t)((unsigned __int128)splitmix64(&w->random) * bound >> 64);
 }
 
 static size_t write_key(char *out, uint64_t key) {
@@ -248,7 +273,22 @@ static size_t write_prefix_end(char *out) {
 
 // MARK: requests
 
-static bool needs_setup(void) { return options.operation == opWatch || options.operation == opKeepAlive; }
+static uint64_t client_count(void) { return (uint64_t)options.connections * (uint64_t)options.streams; }
+
+/// Whether the clients make requests before the measurement.
+static bool prepares(void) { return options.operation == opKubernetes || options.operation == opIdle; }
+
+static bool needs_setup(void) { return options.operation == opWatch || options.operation == opKeepAlive || prepares(); }
+
+/// Of kubernetes: a key belongs to one client, so that it is never in flight twice.
+static uint64_t own_keys(const struct slot *s) { return (options.keys - s->number - 1) / client_count() + 1; }
+
+static bool churn_deletes(const struct slot *s) { return s->key / (options.keys / options.count) % 3 == 0; }
+
+static size_t put_prefix_end(uint8_t *message) {
+    char end[prefixMax];
+    return put_bytes(message, 2, end, write_prefix_end(end));
+}
 
 static void ready_once(bool *ready) {
     if (*ready) return;
@@ -274,6 +314,7 @@ static void send_message(struct slot *s, const uint8_t *message, size_t count, b
 static void open_stream(struct slot *s, enum method method) {
     s->prefixCount = 0;
     s->messages = 0;
+    s->counted = false;
     s->malformed = false;
     s->message.start = s->message.end = 0;
     s->found = s->skip = 0;
@@ -325,6 +366,16 @@ static void create_watchers(struct slot *s) {
     }
 }
 
+static void create_follower(struct slot *s) {
+    uint8_t create[3 * prefixMax], *message = s->link->worker->scratch + 5;
+    size_t size = put_bytes(create, 1, options.prefix, options.prefixSize);
+    size += put_prefix_end(create + size);
+    size += put_integer(create + size, 3, (uint64_t)followed + 1);
+    size += put_integer(create + size, 6, !options.withoutPrevious);
+    open_stream(s, methodWatch);
+    send_message(s, message, put_bytes(message, 1, create, size), false);
+}
+
 static void grant_next(struct slot *s) {
     uint8_t *message = s->link->worker->scratch + 5;
     s->granting = true;
@@ -346,12 +397,22 @@ static bool renew_next(struct slot *s) {
     return true;
 }
 
-static size_t put_put_request(struct worker *w, uint8_t *message, const char *key, size_t keySize) {
-    // Every value differs, as values do: the first bytes count up.
-    uint64_t n = ++w->value;
-    for (size_t i = 0; i < 8 && i < options.valueSize; i++, n >>= 8) w->valueBytes[i] = (uint8_t)n;
+static size_t put_put_request(struct slot *s, uint8_t *message, const char *key, size_t keySize) {
+    struct worker *w = s->link->worker;
+    size_t valueSize = options.valueSize;
+    if (options.podVersion) {
+        valueSize = write_pod((char *)w->valueBytes, s->key, options.podVersion);
+        w->tally.podBytes += keySize + valueSize;
+    } else if (options.operation == opKubernetes) {
+        struct note note = {s->key, w->now, modRevisions[s->key]};
+        memcpy(w->valueBytes, &note, sizeof note);
+    } else {
+        // Every value differs, as values do: the first bytes count up.
+        uint64_t n = ++w->value;
+        for (size_t i = 0; i < 8 && i < valueSize; i++, n >>= 8) w->valueBytes[i] = (uint8_t)n;
+    }
     size_t size = put_bytes(message, 1, key, keySize);
-    return size + put_bytes(message + size, 2, w->valueBytes, options.valueSize);
+    return size + put_bytes(message + size, 2, w->valueBytes, valueSize);
 }
 
 /// A branch's operation: RequestOp with a request inside.
@@ -389,7 +450,7 @@ static size_t put_txn(struct slot *s, uint8_t *message, const char *key, size_t 
     }
     size = put_bytes(message, compares, compare, size);
     if (s->operation == opTxnPut) {
-        size += put_operation(message + size, success, 2, w->part, put_put_request(w, w->part, key, keySize));
+        size += put_operation(message + size, success, 2, w->part, put_put_request(s, w->part, key, keySize));
     } else {
         char next[prefixMax + keyDigits];
         size += put_range_operation(message + size, success, key, keySize);
@@ -400,10 +461,12 @@ static size_t put_txn(struct slot *s, uint8_t *message, const char *key, size_t 
 
 static uint64_t choose_key(struct slot *s) {
     struct worker *w = s->link->worker;
-    if (s->operation == opTxnPut) {
-        uint64_t clients = (uint64_t)options.connections * (uint64_t)options.streams;
-        return s->number + clients * random_below(w, txnKeysEach);
-    }
+    if (options.operation == opKubernetes)
+        return s->number + client_count() * (s->ready ? random_below(w, own_keys(s)) : s->prepared);
+    if (s->operation == opTxnPut) return s->number + client_count() * random_below(w, txnKeysEach);
+    if (s->operation == opPage) return 0;
+    if (s->operation == opList) return s->key + s->found;
+    if (s->operation == opChurn) return atomic_fetch_add(&nextKey, options.keys / options.count);
     uint64_t space = options.keys;
     if (options.operation == opWatch && options.watchedKeys) space = options.watchedKeys;
     if (s->operation == opScan) space -= (options.limit ? options.limit : options.span) - 1;
@@ -425,6 +488,12 @@ static void start(struct slot *s) {
         mark(s, slotBusy);
         return;
     }
+    if (s->role == roleFollower) {
+        if (atomic_load(&readyCount) + 1 < readyTarget) return pause_until(s, 0);  // keys are still being created
+        create_follower(s);
+        mark(s, slotBusy);
+        return;
+    }
     if (s->role == roleKeepAlive && s->granted < options.leases) {
         grant_next(s);
         mark(s, slotBusy);
@@ -442,8 +511,10 @@ static void start(struct slot *s) {
         return;
     }
 
+    if (options.operation == opIdle && s->ready) return;
+    if (options.operation == opKubernetes && s->ready && !has_begun(w)) return pause_until(s, 0);
+    if (options.rate > 0 && !isPacing) return;
     if (options.operation == opWatch) {
-        if (options.rate > 0 && !isPacing) return;
         if (!has_begun(w)) return pause_until(s, 0);
         // A lock step, lest a server that takes puts faster than it tells watchers builds a backlog: a put starts only
         // when the watchers have all but the last few.
@@ -455,6 +526,8 @@ static void start(struct slot *s) {
     if (!s->mustRepeat) {
         if (options.count && atomic_fetch_add(&issued, 1) >= options.count) return;
         s->operation = options.operation == opWatch ? opPut : options.operation;
+        if (s->operation == opKubernetes) s->operation = opTxnPut;
+        if (s->operation == opIdle) s->operation = opRange;
         if (s->operation == opMix)
             s->operation = random_below(w, 100) < (uint64_t)options.writePercent ? opPut : opRange;
         if (s->operation != opLease) s->key = choose_key(s);
@@ -466,7 +539,7 @@ static void start(struct slot *s) {
     switch (s->operation) {
     case opPut:
         method = methodPut;
-        size = put_put_request(w, message, key, keySize);
+        size = put_put_request(s, message, key, keySize);
         break;
     case opTxnPut:
     case opTxnRead:
@@ -476,6 +549,20 @@ static void start(struct slot *s) {
     case opLease:
         method = s->lease ? methodRevoke : methodGrant;
         size = put_integer(message, 1, s->lease ? (uint64_t)s->lease : shortLeaseSeconds);
+        break;
+    case opChurn:
+        method = churn_deletes(s) ? methodDelete : methodPut;
+        key[keySize] = '+';
+        size = churn_deletes(s) ? put_bytes(message, 1, key, keySize) : put_put_request(s, message, key, keySize + 1);
+        break;
+    case opPage:
+    case opList:
+        method = options.limit ? methodRange : methodRangeStream;
+        size = put_bytes(message, 1, key, s->key ? keySize : options.prefixSize);
+        size += put_prefix_end(message + size);
+        size += put_integer(message + size, 3, options.limit);
+        size += put_integer(message + size, 4, options.revision);
+        if (options.serializable) size += put_integer(message + size, 7, 1);
         break;
     default:
         method = methodRange;
@@ -501,6 +588,10 @@ static void start(struct slot *s) {
 
 static void success(struct slot *s) {
     struct worker *w = s->link->worker;
+    if (prepares() && !s->ready) {
+        if (++s->prepared == (options.operation == opIdle ? 1 : own_keys(s))) ready_once(&s->ready);
+        return;
+    }
     w->tally.all++;
     if (options.count) atomic_fetch_add(&succeeded, 1);
     if (w->now >= measureFrom && w->now < measureTo) {
@@ -512,6 +603,7 @@ static void success(struct slot *s) {
 static void failure(struct slot *s, uint64_t *counter) {
     struct worker *w = s->link->worker;
     ++*counter;
+    if (options.operation == opList || s->role == roleFollower) atomic_store(&stopping, true);
     s->mustRepeat = options.count > 0;
     mark(s, slotPaused);  // an error that comes back at once must not become a busy loop
     s->resumeAt = w->now + 5000000;
@@ -596,8 +688,14 @@ static bool check_txn(struct slot *s, struct reader r) {
     }
     if (r.bad || revision <= 0) return false;
     if (s->operation == opTxnRead) return succeeded && puts == 0 && found[0] && found[1];
+    if (options.operation == opKubernetes && !s->ready) {
+        // A key may be there already, of a run before.
+        modRevisions[s->key] = succeeded ? revision : found[0];
+        if (revision > followed) followed = revision;
+        return puts == succeeded && ranges == !succeeded && modRevisions[s->key] != 0;
+    }
     if (succeeded) {
-        if (modRevisions[s->key] == 0 || puts != 1 || ranges != 0) return false;
+        if (modRevisions[s->key] == 0 || revision <= modRevisions[s->key] || puts != 1 || ranges != 0) return false;
         saw_revision(&s->link->worker->tally, revision);
         s->link->worker->tally.puts++;
         modRevisions[s->key] = revision;
@@ -667,6 +765,96 @@ static bool check_watch(struct slot *s, struct reader r) {
     return !r.bad;
 }
 
+struct pair {
+    uint64_t key, version;
+    int64_t revision;
+    const uint8_t *value;
+};
+
+/// False unless the key is one of ours, and the value has the right size or is exactly the right pod.
+static bool check_pair(struct worker *w, struct reader r, struct pair *pair) {
+    struct reader key = {0}, value = {0};
+    *pair = (struct pair){0};
+    for (struct field f = {0}; get_field(&r, &f);) {
+        if (f.number == 1) key = f.bytes;
+        if (f.number == 3) pair->revision = (int64_t)f.integer;
+        if (f.number == 4) pair->version = f.integer;
+        if (f.number == 5) value = f.bytes;
+    }
+    if (r.bad || !key.at || (size_t)(key.end - key.at) != options.prefixSize + keyDigits ||
+        memcmp(key.at, options.prefix, options.prefixSize) != 0)
+        return false;
+    for (const uint8_t *p = key.end - keyDigits; p < key.end; p++) pair->key = pair->key * 10 + *p - '0';
+    pair->value = value.at;
+    size_t size = (size_t)(value.end - value.at);
+    if (!options.podVersion) return size == options.valueSize;
+    return size == write_pod((char *)w->part, pair->key, pair->version) && memcmp(w->part, value.at, size) == 0;
+}
+
+/// A page, or a chunk of a stream: the next keys in order. The header, `more` and the count come with the last.
+static bool check_page(struct slot *s, struct reader r) {
+    int64_t revision = 0;
+    uint64_t count = 0, more = 0, left = options.keys - s->key;
+    if (s->counted) return false;
+    for (struct field f = {0}; get_field(&r, &f);) {
+        if (f.number == 1) revision = header_revision(f.bytes);
+        if (f.number == 3) more = f.integer;
+        if (f.number == 4) count = f.integer;
+        if (f.number != 2) continue;
+        struct pair pair;
+        if (!check_pair(s->link->worker, f.bytes, &pair) || pair.key != s->key + s->found++) return false;
+        if (options.revision && pair.revision > (int64_t)options.revision) return false;
+        if (options.podVersion && pair.version != options.podVersion) return false;
+    }
+    if (r.bad) return false;
+    if (count == 0) return revision == 0 && !more;
+    s->counted = true;
+    uint64_t expected = options.limit && options.limit < left ? options.limit : left;
+    return revision > 0 && count == left && s->found == expected && more == (expected < left);
+}
+
+static bool check_chunk(struct slot *s, struct reader r) {
+    struct field f = {0};
+    return get_field(&r, &f) && f.number == 1 && check_page(s, f.bytes);
+}
+
+static bool check_churn(struct slot *s, struct reader r) {
+    uint64_t deleted = 0;
+    if (!check_put(s, r)) return false;
+    for (struct field f = {0}; get_field(&r, &f);)
+        if (f.number == 2) deleted = f.integer;
+    return deleted == churn_deletes(s);
+}
+
+/// The put of the next revision, with the version before it if that was asked for.
+static bool check_next_event(struct worker *w, struct reader r) {
+    struct pair pair = {0}, before = {0};
+    for (struct field f = {0}; get_field(&r, &f);)
+        if ((f.number == 2 || f.number == 3) && !check_pair(w, f.bytes, f.number == 2 ? &pair : &before)) return false;
+    if (r.bad || pair.revision != ++followed) return false;
+    if (before.version != (options.withoutPrevious ? 0 : pair.version - 1)) return false;
+    if (before.version && before.key != pair.key) return false;
+    if (options.operation == opReplay) {
+        w->tally.all++, w->tally.operations++;
+        atomic_fetch_add(&succeeded, 1);
+        return true;
+    }
+    struct note note;
+    memcpy(&note, pair.value, sizeof note);
+    if (w->now - note.sentAt > lagTime) lagTime = w->now - note.sentAt;
+    if (w->tally.revisionHigh - followed > lagRevisions) lagRevisions = w->tally.revisionHigh - followed;
+    return note.key == pair.key && (options.withoutPrevious || note.revisionBefore == before.revision);
+}
+
+static bool check_follower(struct slot *s, struct reader r) {
+    for (struct field f = {0}; get_field(&r, &f);) {
+        if (f.number == 3) ready_once(&s->ready);
+        if (f.number == 4) return false;  // cancelled
+        if (f.number == 11 && !check_next_event(s->link->worker, f.bytes)) return false;
+    }
+    return !r.bad;
+}
+
 static void on_renewed(struct slot *s, struct reader r) {
     struct worker *w = s->link->worker;
     struct field f;
@@ -698,6 +886,10 @@ static void on_message(struct slot *s, const uint8_t *bytes, size_t count) {
         if (!check_watch(s, r)) w->tally.wrong++;
         return;
     }
+    if (s->role == roleFollower) {
+        if (!check_follower(s, r)) failure(s, &w->tally.wrong);
+        return;
+    }
     if (s->role == roleKeepAlive) return on_renewed(s, r);
     bool good = true;
     switch (s->operation) {
@@ -706,6 +898,9 @@ static void on_message(struct slot *s, const uint8_t *bytes, size_t count) {
     case opTxnPut:
     case opTxnRead: good = check_txn(s, r); break;
     case opLease: good = check_lease(s, r); break;
+    case opChurn: good = check_churn(s, r); break;
+    case opPage:
+    case opList: good = options.limit ? check_page(s, r) : check_chunk(s, r); break;
     default: break;
     }
     if (!good) s->malformed = true;
@@ -799,13 +994,15 @@ static void on_end(struct connection *c, struct stream *stream, uint32_t resetCo
     if (code != 0) {
         return failure(s, &t->grpc[code > 0 && code < grpcCodes ? code : grpcCodes - 1]);
     }
-    if (s->role == roleWatcher) return failure(s, &t->reset);  // a watch does not end by itself
+    // A watch does not end by itself.
+    if (s->role == roleWatcher || s->role == roleFollower) return failure(s, &t->reset);
     if (s->role == roleKeepAlive) {
         if (!s->granting || s->messages != 1 || s->malformed) return failure(s, &t->empty);
         s->granted++;
         return start(s);
     }
-    if (s->messages != 1) return failure(s, &t->empty);
+    if (s->messages != 1 && s->operation != opList) return failure(s, &t->empty);
+    if ((s->operation == opPage || s->operation == opList) && !s->counted) s->malformed = true;
     if (s->operation == opScan && s->found != (options.limit ? options.limit : options.span)) s->malformed = true;
     if (s->malformed) return failure(s, &t->wrong);
     if (s->operation == opPut) t->puts++;
@@ -832,7 +1029,7 @@ static void on_ready(struct connection *c) {
         exit(2);
     }
     for (int i = 0; i < l->slotCount; i++) {
-        if (first && l->slots[i].role == roleUnary) ready_once(&l->slots[i].ready);
+        if (first && l->slots[i].role == roleUnary && !prepares()) ready_once(&l->slots[i].ready);
         start(&l->slots[i]);
     }
 }
@@ -886,7 +1083,7 @@ static void disconnect_link(struct link *l) {
     w->refusal = l->connection.failure;
     // A server that is not up yet is waited for; only what was asked and lost counts as an error.
     for (int i = 0; i < l->slotCount; i++) {
-        if (l->slots[i].state != slotBusy) continue;
+        if (l->slots[i].state != slotBusy && !(options.operation == opIdle && l->slots[i].ready)) continue;
         w->tally.connection++;
         if (options.operation == opWatch && l->slots[i].role == roleUnary) openPuts--;
         l->slots[i].mustRepeat = options.count > 0 && l->slots[i].role == roleUnary;
@@ -906,6 +1103,17 @@ static void flush_link(struct link *l) {
     if (!connection_flush(&l->connection)) return disconnect_link(l);
     uint32_t interest = EPOLLIN | (connection_wants_write(&l->connection) ? EPOLLOUT : 0);
     if (interest != l->interest) watch_events(l, interest, EPOLL_CTL_MOD);
+}
+
+static bool read_link(struct link *l) {
+    // The follower gets more bytes than all others together. With one read a turn, its lag would be the generator's.
+    enum { followerReadsMax = 16, largeRead = 128 << 10 };
+    for (int reads = l->slots[0].role == roleFollower ? followerReadsMax : 1; reads > 0; reads--) {
+        uint64_t before = l->connection.bytesIn;
+        if (!connection_read(&l->connection)) return false;
+        if (l->connection.bytesIn - before < largeRead) break;
+    }
+    return true;
 }
 
 // MARK: the loop
@@ -939,20 +1147,20 @@ static void on_tick(struct worker *w, bool checkDeadlines) {
 static void on_pace(struct worker *w) {
     if (!has_begun(w) || atomic_load(&stopping)) return;
     if (paceNext == 0) paceNext = w->now;
-    bool watches = options.operation == opWatch;
+    bool puts = options.operation != opKeepAlive;
     struct link *writer = &w->links[w->linkCount - 1];
-    uint64_t slots = watches ? (uint64_t)writer->slotCount : (uint64_t)options.connections * (uint64_t)options.streams;
+    uint64_t slots = puts ? (uint64_t)writer->slotCount : (uint64_t)options.connections * (uint64_t)options.streams;
     isPacing = true;
     for (; paceNext <= w->now; paceNext += paceInterval) {
         bool started = false;
         for (uint64_t tries = 0; tries < slots && !started; tries++) {
             uint64_t i = paceSlot++ % slots;
-            struct slot *s = watches ? &writer->slots[i]
-                                     : &w->links[i / (uint64_t)options.streams].slots[i % (uint64_t)options.streams];
-            if (watches && s->state == slotIdle) {
+            struct slot *s = puts ? &writer->slots[i]
+                                  : &w->links[i / (uint64_t)options.streams].slots[i % (uint64_t)options.streams];
+            if (puts && s->state == slotIdle) {
                 start(s);
                 started = s->state == slotBusy;
-            } else if (!watches && s->state == slotBusy && !s->granting) {
+            } else if (!puts && s->state == slotBusy && !s->granting) {
                 started = renew_next(s);
             }
             if (started) flush_link(s->link);
@@ -965,23 +1173,9 @@ static void on_pace(struct worker *w) {
     isPacing = false;
 }
 
-/// User and system time of the servers, in seconds.
-static double server_seconds(void) {
-    double ticks = 0;
-    for (int i = 0; i < options.serverCount; i++) {
-        char path[64], text[1024];
-        snprintf(path, sizeof path, "/proc/%d/stat", options.servers[i]);
-        FILE *file = fopen(path, "r");
-        if (!file) continue;
-        size_t count = fread(text, 1, sizeof text - 1, file);
-        fclose(file);
-        text[count] = 0;
-        unsigned long user, system;
-        char *rest = strrchr(text, ')');  // a name may hold anything
-        if (rest && sscanf(rest + 1, " %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu", &user, &system) == 2)
-            ticks += (double)(user + system);
-    }
-    return ticks / (double)sysconf(_SC_CLK_TCK);
+static void on_stop_signal(int number) {
+    (void)number;
+    atomic_store(&stopping, true);
 }
 
 static bool finished(struct worker *w) {
@@ -1028,7 +1222,7 @@ static void *run(void *argument) {
             if (!l->up) continue;
             bool good = true;
             if (events[i].events & (EPOLLIN | EPOLLERR | EPOLLHUP)) {
-                good = connection_read(&l->connection);
+                good = read_link(l);
             }
             if (!good) disconnect_link(l);
             else flush_link(l);
@@ -1040,23 +1234,31 @@ static void *run(void *argument) {
             lastTick = w->now;
             if (w->dead || w->paused || deadlines) on_tick(w, deadlines);
         }
-        if (options.serverCount && serverSecondsBefore == 0 && w->isFirst && has_begun(w))
-            serverSecondsBefore = server_seconds();
+        if (w->isFirst && !countsCPU && has_begun(w)) {
+            countsCPU = true;
+            for (int i = 0; i < options.serverCount; i++) add_cpu(&serverCPU, options.servers[i], -1);
+        }
         if (options.rate) on_pace(w);
         if (w->now > hardEnd) {
             atomic_store(&stopping, true);
             break;
         }
         if (!finished(w)) continue;
-        if (drainEnd == 0) drainEnd = w->now + 5000000000u;
+        // A follower that is behind may catch up: that is lag, and no wrong answer.
+        if (drainEnd == 0) drainEnd = options.operation == opKubernetes ? hardEnd : w->now + 5000000000u;
         if (w->busy == 0 || w->now > drainEnd) break;
         if (options.operation == opWatch && openPuts == 0 && deliveredEvents >= expectedEvents) break;
         if (options.operation == opKeepAlive && w->openRenewals == 0) break;
+        const struct slot *last = w->links[w->linkCount - 1].slots;
+        if (last->role == roleFollower && last->state == slotBusy && w->busy == 1 && followed >= w->tally.revisionHigh)
+            break;
     }
     if (options.serverCount && w->isFirst) {
         nanosleep(&(struct timespec){.tv_nsec = (long)settleTime}, NULL);
-        serverSecondsAfter = server_seconds();
+        for (int i = 0; i < options.serverCount; i++) add_cpu(&serverCPU, options.servers[i], 1);
+        for (int i = 0; i < options.serverCount; i++) serverBytes += anonymous_bytes(options.servers[i]);
     }
+    if (options.operation == opKubernetes && followed != w->tally.revisionHigh) w->tally.wrong++;
     for (int i = 0; i < w->linkCount; i++) {
         struct link *l = &w->links[i];
         for (int j = 0; j < l->slotCount; j++) {
@@ -1209,7 +1411,8 @@ static double seconds(const char *name, const char *text) {
 static void parse_options(int count, char **arguments) {
     enum { oHelp = 1, oEndpoints, oOp, oConnections, oStreams, oThreads, oKeys, oPrefix, oOrder, oValue, oSpan, oLimit,
            oSerializable, oPercent, oWriters, oWatchers, oWatchedKeys, oLeases, oRate, oServers,
-           oDuration, oWarmup, oCount, oDeadline, oTimeout, oPreload, oSeed, oAuthorities, oUser };
+           oDuration, oWarmup, oCount, oDeadline, oTimeout, oPreload, oSeed, oAuthorities, oUser,
+           oRevision, oPods, oNoPrevious };
     static const struct option known[] = {
         {"help", 0, 0, oHelp}, {"endpoints", 1, 0, oEndpoints}, {"op", 1, 0, oOp},
         {"connections", 1, 0, oConnections}, {"streams", 1, 0, oStreams}, {"threads", 1, 0, oThreads},
@@ -1220,7 +1423,8 @@ static void parse_options(int count, char **arguments) {
         {"rate", 1, 0, oRate}, {"server-pids", 1, 0, oServers}, {"duration", 1, 0, oDuration},
         {"warmup", 1, 0, oWarmup}, {"count", 1, 0, oCount}, {"deadline", 1, 0, oDeadline},
         {"timeout", 1, 0, oTimeout}, {"preload", 1, 0, oPreload}, {"seed", 1, 0, oSeed},
-        {"cacert", 1, 0, oAuthorities}, {"user", 1, 0, oUser}, {0}};
+        {"cacert", 1, 0, oAuthorities}, {"user", 1, 0, oUser}, {"revision", 1, 0, oRevision},
+        {"pods", 1, 0, oPods}, {"no-prev-kv", 0, 0, oNoPrevious}, {0}};
     for (int o; (o = getopt_long(count, arguments, "h", known, NULL)) != -1;) {
         switch (o) {
         case 'h':
@@ -1281,6 +1485,9 @@ static void parse_options(int count, char **arguments) {
             if (SSL_CTX_load_verify_locations(options.tls, optarg, NULL) != 1) die("no certificates in", optarg);
             break;
         case oUser: options.user = optarg; break;
+        case oRevision: options.revision = whole("--revision", optarg, 1, INT64_MAX); break;
+        case oPods: options.podVersion = whole("--pods", optarg, 1, 1000000); break;
+        case oNoPrevious: options.withoutPrevious = true; break;
         default: fputs(usage, stderr); exit(2);
         }
     }
@@ -1290,13 +1497,27 @@ static void parse_options(int count, char **arguments) {
     if (options.prefixSize == 0 || options.prefixSize > prefixMax - 1) die("bad --prefix", options.prefix);
     if (options.operation == opScan && options.keys < (options.limit ? options.limit : options.span))
         die("--keys is less than one scan", "");
-    uint64_t clients = (uint64_t)options.connections * (uint64_t)options.streams;
+    uint64_t clients = client_count();
     if (options.operation == opTxnRead && options.keys < 2) die("--keys is less than one transaction", "");
     if (options.operation == opTxnPut && options.keys < clients * txnKeysEach)
         die("--keys is less than", "8 a client of txn-put");
-    if ((options.operation == opWatch || options.rate) && options.threads != 1)
-        die("--op watch and --rate take", "--threads 1");
-    if (options.rate && !needs_setup()) die("--rate does not go with --op", operationNames[options.operation]);
+    if ((options.operation == opWatch || options.operation == opKubernetes || options.rate) && options.threads != 1)
+        die("--op watch, --op kubernetes and --rate take", "--threads 1");
+    if (options.rate && options.operation != opWatch && options.operation != opKeepAlive &&
+        (options.operation != opPut || options.connections != 1))
+        die("--rate goes with", "watch, keepalive, and put on one connection");
+    if (options.operation == opKubernetes && (options.keys < clients || options.valueSize < sizeof(struct note)))
+        die("--op kubernetes takes", "a key or more a client, and --value-size 24 or more");
+    if (options.operation == opPage && !options.limit) die("--op page takes", "--limit");
+    if (options.operation == opChurn && (!options.count || options.count > options.keys))
+        die("--op churn takes", "--count, at most --keys");
+    if (options.operation == opReplay && !(options.count && options.revision))
+        die("--op replay takes", "--count and --revision");
+    bool readsAll = options.operation == opList || options.operation == opReplay;
+    if (readsAll && clients != 1) die("--op list and --op replay take", "one stream");
+    if (options.operation == opList) options.count = options.limit ? (options.keys - 1) / options.limit + 1 : 1;
+    if (options.podVersion && !readsAll && options.operation != opPut) die("--pods goes with", "put, list and replay");
+    if (options.podVersion) options.valueSize = podSizeMax;
     if (options.operation == opWatch && options.valueSize < 8) die("--op watch takes", "--value-size 8 or more");
     if (options.watchedKeys > clients * (uint64_t)options.watchers) die("--watched-keys", "more than watchers");
     if (needs_setup() && options.count)
@@ -1313,6 +1534,7 @@ static double processor_seconds(void) {
 
 int main(int count, char **arguments) {
     parse_options(count, arguments);
+    signal(SIGUSR1, on_stop_signal);
     if (options.user) log_in();
     struct rlimit files = {0};
     if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < files.rlim_max) {
@@ -1320,12 +1542,13 @@ int main(int count, char **arguments) {
         setrlimit(RLIMIT_NOFILE, &files);
     }
 
-    bool watches = options.operation == opWatch;
+    bool watches = options.operation == opWatch, kubernetes = options.operation == opKubernetes;
+    if (options.operation == opReplay) followed = (int64_t)options.revision - 1;
     written = zeroed(options.watchedKeys ? options.watchedKeys : 1, sizeof *written);
-    if (options.operation == opTxnPut) modRevisions = zeroed(options.keys, sizeof *modRevisions);
+    if (options.operation == opTxnPut || kubernetes) modRevisions = zeroed(options.keys, sizeof *modRevisions);
     if (options.rate) paceInterval = 1000000000u / options.rate;
     struct worker *workers = zeroed((size_t)options.threads, sizeof *workers);
-    int linkTotal = options.connections + (watches ? 1 : 0);
+    int linkTotal = options.connections + (watches || kubernetes ? 1 : 0);
     for (int i = 0; i < options.threads; i++) {
         struct worker *w = &workers[i];
         w->epoll = epoll_create1(EPOLL_CLOEXEC);
@@ -1343,6 +1566,11 @@ int main(int count, char **arguments) {
         struct link *l = &w->links[w->linkCount++];
         l->worker = w;
         l->endpoint = &options.endpoints[i % options.endpointCount];
+        if (options.operation == opReplay || (kubernetes && i == options.connections)) {
+            add_slots(l, 1, roleFollower, 0);
+            readyTarget++;
+            continue;
+        }
         bool writer = i == options.connections;
         add_slots(l, writer ? options.writers : options.streams, writer ? roleUnary : role,
                   (uint64_t)i * (uint64_t)options.streams);
@@ -1360,7 +1588,7 @@ int main(int count, char **arguments) {
         struct tally *o = &workers[i].tally;
         histogram_merge(&t->latency, &o->latency);
         histogram_merge(&t->putLatency, &o->putLatency);
-        t->operations += o->operations, t->all += o->all, t->puts += o->puts;
+        t->operations += o->operations, t->all += o->all, t->puts += o->puts, t->podBytes += o->podBytes;
         for (int j = 0; j < grpcCodes; j++) t->grpc[j] += o->grpc[j];
         t->http += o->http, t->reset += o->reset, t->empty += o->empty, t->wrong += o->wrong;
         t->timeout += o->timeout, t->connection += o->connection;
@@ -1390,12 +1618,20 @@ int main(int count, char **arguments) {
     if (watches)
         printf("\"put_latency_us\":{\"p50\":%.1f,\"p99\":%.1f},", histogram_quantile(&t->putLatency, 0.5) / 1e3,
                histogram_quantile(&t->putLatency, 0.99) / 1e3);
-    if (options.serverCount) printf("\"server_cpu_seconds\":%.2f,", serverSecondsAfter - serverSecondsBefore);
+    if (kubernetes) printf("\"lag_ms\":%.1f,\"lag_revisions\":%" PRId64 ",", (double)lagTime / 1e6, lagRevisions);
+    if (t->podBytes) printf("\"pod_bytes\":%" PRIu64 ",", t->podBytes);
+    if (options.serverCount) {
+        printf("\"server_cpu_seconds\":%.2f,\"server_anonymous_bytes\":%" PRIu64 ",\"server_thread_seconds\":{",
+               serverCPU.seconds, serverBytes);
+        for (int i = 0; i < serverCPU.threadCount; i++)
+            printf("%s\"%s\":%.2f", i ? "," : "", serverCPU.threads[i].name, serverCPU.threads[i].seconds);
+        printf("},");
+    }
     if (options.rate) printf("\"late\":%" PRIu64 ",", late);
     printf("\"puts\":%" PRIu64 ",\"revision_first\":%" PRId64 ",\"revision_last\":%" PRId64
            ",\"bytes_in\":%" PRIu64 ",\"bytes_out\":%" PRIu64 ",\"client_cpu_us_per_op\":%.2f,\"errors\":%" PRIu64
            ",\"error_kinds\":{", t->puts, t->revisionLow, t->revisionHigh, bytesIn, bytesOut,
-           t->all ? processor_seconds() * 1e6 / (double)t->all : 0, errors);
+           t->all ? processor_seconds() * 1e6 / (double)(t->all + (kubernetes ? options.keys : 0)) : 0, errors);
     const char *comma = "";
     for (int i = 0; i < grpcCodes; i++)
         if (t->grpc[i]) printf("%s\"grpc-%d\":%" PRIu64, comma, i, t->grpc[i]), comma = ",";
