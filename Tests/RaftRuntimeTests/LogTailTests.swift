@@ -46,7 +46,7 @@ import WriteAheadLog
                 options: NodeOptions(id: 1, randomSeed: 1, firstSequence: 1)))
         var inputs = [LogInput.write(WriteID(rawValue: 1), Write(hardState: hardState, entries: entries))]
         stage.process(&inputs, now: 0)
-        published.update { $0.applied = LogIndex(applied) }
+        published.update { ($0.applied, $0.stableIndex) = (LogIndex(applied), LogIndex(applied)) }
         inputs = []
         stage.process(&inputs, now: 2_000_000_000)
     }

@@ -44,6 +44,7 @@ package final class LeaseWorkload {
     /// The newest term in which the lease clock has changed, its value then, and the time of that change. The next
     /// property says for how long leases have been overdue in that term.
     private var reign: (term: Term, clock: LeaseTime, at: UInt64) = (.zero, .zero, 0)
+    private var diskFaults = 0
     private var overdue: [LeaseID: UInt64] = [:]
     /// The longest of these times, in milliseconds.
     package private(set) var longestOverdue: UInt64 = 0
@@ -249,7 +250,12 @@ package final class LeaseWorkload {
         let really = (cluster.queue.now - reign.at) / 1_000_000
         let isSteady = reign.term == term && max(stamped, really) <= Self.stampsApartMax
         reign = (term, model.leaseClock, cluster.queue.now)
-        guard isSteady else { return overdue = [:] }
+        // A leader whose disk fails refuses proposals, and an expiry is proposed again only after seconds.
+        let isDiskFailing = cluster.members.contains { member in
+            member.node.map { $0.published.status.role == .leader && $0.published.status.diskFault != nil } ?? false
+        }
+        defer { diskFaults = cluster.counts.diskFaults }
+        guard isSteady, !isDiskFailing, diskFaults == cluster.counts.diskFaults else { return overdue = [:] }
         let passed = min(stamped, really)
         for lease in model.leasesByID {
             let late = model.leaseClock.milliseconds(since: lease.deadline)
