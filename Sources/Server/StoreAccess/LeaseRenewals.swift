@@ -1,18 +1,11 @@
 import MVCC
-import NIOCore
 import RaftCore
 import RaftRuntime
 import Replica
 
 /// One event loop's renewals of leases. Those of one round of the loop become one command in the log, or, where they
 /// would hardly change anything, one read index (decision 0014).
-///
-/// A command costs the way through all of the member's threads and its disk, whether it renews one lease or thousands,
-/// and no client waits for a renewal: so where they come all the time, commands leave at intervals. One after a pause
-/// leaves at once.
 final class LeaseRenewals {
-    private static let commandInterval = TimeAmount.milliseconds(5)
-
     typealias Handler = StoreClient.Done<LeaseRenewal>
 
     private struct Request {
@@ -22,10 +15,6 @@ final class LeaseRenewals {
 
     private unowned let client: StoreClient
     private var arrived: [Request] = []
-    /// What goes into the next command, and when that may leave.
-    private var gathered: [Request] = []
-    private var commandTime = NIODeadline.uptimeNanoseconds(0)
-    private var isCommandDue = false
 
     init(client: StoreClient) { self.client = client }
 
@@ -95,19 +84,6 @@ final class LeaseRenewals {
     }
 
     private func log(_ batch: [Request]) {
-        guard !batch.isEmpty else { return }
-        gathered += batch
-        guard !isCommandDue else { return }
-        if client.eventLoop.now >= commandTime { return propose() }
-        isCommandDue = true
-        client.eventLoop.scheduleTask(deadline: commandTime) { [client] in client.renewals.propose() }
-    }
-
-    private func propose() {
-        isCommandDue = false
-        let batch = gathered
-        gathered = []
-        commandTime = client.eventLoop.now + Self.commandInterval
         for start in stride(from: 0, to: batch.count, by: LeaseCommandCodec.leasesMax) {
             let part = batch[start..<min(start + LeaseCommandCodec.leasesMax, batch.count)]
             client.propose(.renew(part.map(\.id)), as: .member, by: .ownWork) { result in
