@@ -12,6 +12,12 @@ var settings: [SwiftSetting] = [
 ]
 /// Mistakes built in on purpose, for `scripts/simulate-mutations`: never in a build that is used.
 if Context.environment["MARTLET_MUTATIONS"] == "1" { settings.append(.define("MARTLET_MUTATIONS")) }
+/// Whether another package depends on this one: then this manifest is read out of the repository ("/") or a checkout.
+let isFetched =
+    Context.packageDirectory == "/" || Context.packageDirectory.contains("/.build/checkouts/")
+    || Context.packageDirectory.contains("/SourcePackages/checkouts/")
+/// The tests' debug builds check exclusive access at run time. SwiftPM refuses such flags in a fetched package.
+if !isFetched { settings.append(.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))) }
 /// For targets that read bytes they do not own: every unsafe step is marked where it is taken.
 let strict: [SwiftSetting] = settings + [.strictMemorySafety()]
 
@@ -24,11 +30,8 @@ let runtime: [LinkerSetting] =
             "_FoundationCShims", "_FoundationCollections",
         ].map { .linkedLibrary($0) } : []
 
-/// What only the server needs is fetched with it. Who depends on this package wants the library: then its manifest is
-/// read out of the repository ("/") or of a checkout, and the trait is off unless it is asked for.
-let isFetched =
-    Context.packageDirectory == "/" || Context.packageDirectory.contains("/.build/checkouts/")
-    || Context.packageDirectory.contains("/SourcePackages/checkouts/")
+/// What only the server needs is fetched with it. Who depends on this package wants the library: then the trait is
+/// off unless it is asked for.
 let server: TargetDependencyCondition? = .when(traits: ["Server"])
 let tls: TargetDependencyCondition? = .when(traits: ["Server", "TLS"])
 
@@ -309,7 +312,7 @@ let package = Package(
                 "TransportSecurity", argumentParser, logging, swiftProtobuf,
             ],
             swiftSettings: settings + [.unsafeFlags(["-Onone"], .when(configuration: .release))],
-            linkerSettings: runtime),
+            linkerSettings: runtime + [.linkedLibrary("jemalloc")]),
 
         // Tests mirror the sources; the last ones cross them.
         .testTarget(

@@ -89,3 +89,6 @@ uint64_t martlet_birth_time(const char *path) {
 }
 
 void martlet_release_free_memory(void) { malloc_trim(0); }
+
+// The program's allocator, jemalloc, reads this at its start: an idle member gives free memory back after a second.
+const char *malloc_conf = "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,muzzy_decay_ms:0";
