@@ -7,7 +7,7 @@ import subprocess
 import time
 import unittest
 
-from bad_directories import can_mount, put, start_and_fail, stored
+from bad_directories import Refused, can_mount, put, start_and_fail, stored
 from support import damage, http2
 from support.processes import MARTLET, Cluster, Member, member_id
 
@@ -103,12 +103,12 @@ class Damage(Members):
             self.heals(member.start(wait=False))
             self.cluster.kill()
 
-    def test_a_damaged_key_does_not_hide_its_value_before_the_scrubber_comes(self):
+    def test_a_read_finds_damage_before_the_scrubber_comes(self):
         member = self.start(extra=["--scrub-percent=0"])[0]
         self.write(member, 1)
-        damage.flip(state_of(member), b"key-000050")
-        with self.assertRaises(OSError):
-            member.http("/key/key-000050")
+        damage.flip(state_of(member), self.expected[b"key-000050"])
+        with self.assertRaises((OSError, Refused)):
+            stored(member)
         self.heals(member)
 
     def test_the_logs_directory_is_removed_under_a_running_member(self):

@@ -48,6 +48,13 @@ class Limits(Patient):
         self.assertIn("events", [call.next(), call.next()][1])
         self.assertEqual(self.point.Range(key="k")[0], 8)
 
+    def test_a_long_list_is_slowed_to_the_limit(self):
+        self.start_with_users("--user-limits=ab:bytes=1MB")
+        self.expect(OK, *(self.root.Put(key=f"a{number}", value="v" * 600_000) for number in range(5)))
+        start = time.monotonic()
+        self.expect(OK, self.ab.Range(key="a", range_end="b"))
+        self.assertGreater(time.monotonic() - start, 1)
+
     def test_watches_of_all_protocols_count_together(self):
         client = self.start("--address-limits=watches=1")
         first = self.watch(client, "a")

@@ -10,7 +10,7 @@ MODULES = [
     "etcdctl_parity", "commands", "grpc_raw", "errors", "watches", "leases", "locks", "alarms", "users", "snapshots",
     "moving", "importing", "grpc_google", "http_gateway", "web_sockets", "http_status", "http_api", "http_admin", "services",
     "console", "dev", "starts", "tls", "bad_input", "bad_peers", "bad_directories", "healing",
-    "networks", "wrapper",
+    "networks", "wrapper", "lists", "upgrades",
     "advisories", "bad_credentials", "intruders", "audit", "limits",
     "differential", "stock_clients", "torture.history",
 ]

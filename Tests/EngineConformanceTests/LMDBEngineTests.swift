@@ -26,6 +26,29 @@ struct LMDBEngineTests {
         #expect(try engine.snapshot().value(.meta, [1]) == [1])
     }
 
+    @Test(arguments: [0, 1, 7, 30_000]) func `a search for many keys finds what single ones do`(count: Int) throws {
+        let directory = TestDirectory()
+        let engine = try LMDBEngine(path: directory.path)
+        // Three keys share their first eight bytes.
+        func key(_ place: Int) -> [UInt8] {
+            withUnsafeBytes(of: (place / 3).bigEndian) { $0 + [0, 0, 0, UInt8(place % 3)] }
+        }
+        try engine.commit(
+            (0..<count).map { place in
+                let bytes = place % 500 == 3 ? 9_000 : place % 300
+                return .put(.versions, key: key(place), value: Array(repeating: UInt8(place % 251), count: bytes))
+            })
+        let before = try engine.snapshot()
+        try engine.commit((0..<count).filter { $0 % 7 == 0 || $0 % 900 > 600 }.map { .delete(.versions, key: key($0)) })
+        var random = SplitMix(1)
+        let keys = (0..<5_000).map { _ in key(Int(random.next() % UInt64(count + 5))) }
+        for snapshot in [before, try engine.snapshot()] {
+            let found = Array(keys.joined()).withUnsafeBytes { snapshot.values(.versions, ofMany: $0, keyBytes: 12) }
+            let isEqual = found.map { $0.map { Array($0) } } == keys.map { snapshot.value(.versions, $0) }
+            #expect(isEqual)
+        }
+    }
+
     @Test func `a map that the address space has no room for is made smaller`() throws {
         let directory = TestDirectory()
         var options = LMDBEngine.Options()

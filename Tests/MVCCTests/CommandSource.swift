@@ -164,9 +164,20 @@ struct CommandSource {
         }
     }
 
+    /// As Kubernetes writes, or nearly so.
+    private mutating func conditionalPut() -> Transaction {
+        let put = put()
+        let compared = random.chance(80) ? KeyRange(key: put.key) : range()
+        let expected = random.pick([0, revision, revision - 1])
+        return Transaction(
+            comparisons: [Comparison(compared, random.chance(90) ? .equal : .less, .modRevision(expected))],
+            success: [.put(put)], failure: [operation(depth: 0)])
+    }
+
     mutating func command() -> Command {
         switch random.int(0...99) {
-        case 0...49: .put(put())
+        case 0...39: .put(put())
+        case 40...49: .transaction(conditionalPut())
         case 50...69: .delete(delete())
         case 70...94: .transaction(transaction())
         default: .compact(Compaction(revision: nearRevision(), physical: random.chance(50)))

@@ -58,22 +58,24 @@ import Testing
     @Test mutating func `a step looks at no more than it may, and the next goes on from there`() throws {
         for number in 0..<100 { _ = try member.apply(put("k\(number % 10)")) }
         try compact(101)
-        var steps = 0
-        while try !member.state.compactStep(maxRows: 7) { steps += 1 }
-        #expect(steps == 14)
+        var rows = 100
+        while try !member.state.housekeepingStep(maxRows: 7) {
+            #expect(rows - member.rows(.versions) <= 7)
+            rows = member.rows(.versions)
+        }
         #expect(member.rows(.versions) == 10)
-        #expect(try member.state.compactStep(maxRows: 7))
+        #expect(try member.state.housekeepingStep(maxRows: 7))
     }
 
-    @Test mutating func `a compaction looks at what changed since the last one only`() throws {
-        for number in 0..<500 { _ = try member.apply(put("k\(number)")) }
-        try compact(501)
-        try member.compactAll()
-        for number in 0..<5 { _ = try member.apply(put("k\(number)")) }
-        try compact(506)
-        // The change at the last compact revision, and five more.
-        #expect(try member.state.compactStep(maxRows: 6))
-        #expect(member.rows(.versions) == 500)
+    @Test mutating func `a compaction skips the rows among which it has nothing to remove`() throws {
+        member = try Member(limits: .standard)
+        for number in 0..<5_000 { _ = try member.apply(put("k\(number)")) }
+        for number in 2_000..<2_005 { _ = try member.apply(put("k\(number)")) }
+        try compact(5_006)
+        var steps = 0
+        while try !member.state.housekeepingStep(maxRows: 10) { steps += 1 }
+        #expect(steps < 120)
+        #expect(member.rows(.versions) == 5_000)
     }
 
     @Test(arguments: 0..<30) mutating func `a compaction that meets another under way takes over`(stepsBefore: Int)
@@ -88,7 +90,7 @@ import Testing
             }
         }
         try compact(13)
-        for _ in 0..<stepsBefore { _ = try member.state.compactStep(maxRows: 1) }
+        for _ in 0..<stepsBefore { _ = try member.state.housekeepingStep(maxRows: 1) }
         try compact(14)
         try member.compactAll()
         for revision in [13, 14] as [Int64] { _ = try other.apply(.compact(Compaction(revision: Revision(revision)))) }
@@ -115,7 +117,7 @@ import Testing
         try member.compactAll()
         #expect(member.rows(.versions) == 3)
         #expect(try member.state.view.hash() == hash)
-        #expect(hash.hash == member.rowsChecksum())
+        #expect(try hash.hash == member.rowsChecksum())
         try compact(4)
         try member.compactAll()
         #expect(member.rows(.versions) == 1)
@@ -125,7 +127,7 @@ import Testing
         for number in 0..<20 { _ = try member.apply(number % 5 == 4 ? delete("a") : put(number % 2 == 0 ? "a" : "b")) }
         try compact(19)
         let hash = try member.state.view.hash()
-        for _ in 0..<steps { _ = try member.state.compactStep(maxRows: 2) }
+        for _ in 0..<steps { _ = try member.state.housekeepingStep(maxRows: 2) }
         try member.flushAll()
         var next = try member.reopened()
         #expect(next.state.compactRevision == Revision(19))
@@ -140,7 +142,8 @@ import Testing
 
     @Test mutating func `a compaction at revision zero removes nothing and finishes`() throws {
         try compact(0)
-        #expect(try member.state.compactStep(maxRows: 1))
+        try member.compactAll()
+        #expect(member.state.finishedCompactRevision == Revision(0))
         _ = try member.apply(put("a"))
         try compact(2)
         try member.compactAll()

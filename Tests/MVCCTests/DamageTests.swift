@@ -7,6 +7,7 @@ import Testing
 @Suite struct DamageTests {
     private func member() throws -> Member {
         var member = try Member()
+        member.state.author = Author(bytes("ada"))
         for command in [
             put("a", "1"), put("b", "2"), put("a", "3"), put("c\0", "4"), delete("b"), put("a", "5"), put("b", "6"),
         ] {
@@ -97,7 +98,7 @@ import Testing
             if number % 50 == 0 {
                 let revision = member.state.revision.rawValue - 20
                 _ = try member.apply(.compact(Compaction(revision: Revision(revision))))
-                _ = try member.state.compactStep(maxRows: 7)
+                _ = try member.state.housekeepingStep(maxRows: 7)
                 try member.flushAll()
             }
             if number % 100 == 0 { try member.compactAll() }
@@ -107,46 +108,11 @@ import Testing
         try member.reopened().state.check()
     }
 
-    /// What a read that meets a row which is too new must do, whatever the read is.
-    private func expectRefused(_ engine: MemoryEngine, _ key: String, at head: Int64) throws {
-        let view = try State(store: LayeredStore(engine: engine)).view
-        var counting = query("\0", to: "\0")
-        counting.countOnly = true
-        let all = query("\0", to: "\0")
-        for read in [query(key), all, counting, query(key, at: head - 1), query("\0", to: "\0", at: 2)] {
-            #expect(throws: ReadError.self, "\(read)") { try view.range(read) }
-        }
-        #expect(throws: ReadError.self) { try view.hash() }
-        var member = try Member(engine: engine)
-        #expect(throws: StateError.self) { try member.apply(put(key, "x")) }
-        member = try Member(engine: engine)
-        #expect(throws: StateError.self) { try member.apply(delete(key)) }
-        #expect(throws: StateError.self) { try member.state.view }
-    }
-
-    @Test func `a row that is newer than the store stops every read that would pass it over`() throws {
+    @Test func `a record that is not in its place stops the read, and no older one answers`() throws {
         let member = try member()
-        let head = member.state.revision.rawValue
-        // The newest rows of "a" and "b": keys "a", 0, 1 and then the revision, inverted.
-        for (row, key) in [(0, "a"), (3, "b")] {
-            // All bits that make the revision greater, and the sign.
-            var tried = 0
-            for bit in 0..<64 {
-                let place = (key.utf8.count + 2 + 7 - bit / 8) * 8 + bit % 8
-                let engine = try #require(try moved(member, .versions, row: row, bit: place))
-                let cursor = try engine.snapshot().makeCursor(.versions)
-                var newest: Int64 = 0
-                var more = cursor.first()
-                while more {
-                    let found = VersionKey.revision(cursor.key, cursor.key.count - VersionKey.changeBytes)
-                    newest = found < 0 ? .max : max(newest, found)
-                    more = cursor.next()
-                }
-                guard newest > head else { continue }
-                try expectRefused(engine, key, at: head)
-                tried += 1
-            }
-            #expect(tried > 55)
+        for bit in 0..<8 * RevisionRow.keyBytes {
+            let view = try Member(engine: #require(try moved(member, .versions, row: 5, bit: bit))).state.view
+            for read in [query("a"), query("\0", to: "\0")] { #expect(throws: ReadError.self) { try view.range(read) } }
         }
     }
 

@@ -61,7 +61,7 @@ import Testing
             source.revision = member.state.revision.rawValue
             recorded += member.state.takeChanges()
             if source.random.chance(10) { try member.flushStep() }
-            if source.random.chance(10) { _ = try member.state.compactStep(maxRows: 3) }
+            if source.random.chance(10) { _ = try member.state.housekeepingStep(maxRows: 3) }
             guard step % 20 == 19 else { continue }
             let view = try member.state.view
             let first = max(1, view.compactRevision.rawValue)
@@ -73,8 +73,11 @@ import Testing
                 $0.id.revision.rawValue >= from && only?.contains($0.keyValue.key) ?? true
             }
             #expect(collector.changes == expected)
-            for (change, previous) in zip(collector.changes, collector.previous) {
-                #expect(previous == (try view.previous(of: change)))
+            var pairs = PreviousPairs(of: expected, in: view)
+            for (place, (change, previous)) in zip(expected, collector.previous).enumerated() {
+                if source.random.chance(80) {
+                    try pairs.withPairs(at: place) { _, found in #expect(previous == found.map { KeyValue($0) }) }
+                }
                 if let previous {
                     #expect(previous.modRevision < change.id.revision && previous.key == change.keyValue.key)
                     let query = recorded.last {

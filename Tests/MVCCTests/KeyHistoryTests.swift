@@ -46,13 +46,4 @@ import Testing
         try member.compactAll()
         #expect(try history() == expected)
     }
-
-    @Test func `a flipped bit does not name another author`() {
-        let encoded = Author(Array("ada".utf8)).encoded
-        for bit in 0..<encoded.count * 8 {
-            var damaged = encoded
-            damaged[bit / 8] ^= 1 << UInt8(bit % 8)
-            #expect(throws: StateError.self) { try Author(decoding: damaged) }
-        }
-    }
 }

@@ -310,12 +310,7 @@ import Testing
         var member = try Member()
         _ = try member.apply(put("a"))
         try member.flushAll()
-        let today = try #require(member.state.storeForTest.value(.meta, StateRow.rowKey))
-        var row: [UInt8] = [1] + today[1..<41]
-        let sum = row.withUnsafeBytes { CRC32C.checksum($0) }
-        withUnsafeBytes(of: sum.littleEndian) { row += $0 }
-        try member.engine.commit([.put(.meta, key: StateRow.rowKey, value: row)])
-        var old = try member.reopened()
+        var old = try Member(migrating: member.engine(inFormat: 1))
         #expect(old.state.revision == Revision(2) && old.state.leaseClock == .zero)
         try old.state.check()
         _ = try old.apply(.tick, at: 5)

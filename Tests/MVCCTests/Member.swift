@@ -15,9 +15,9 @@ struct Member {
     var state: State
     private var flush = Flush.idle
 
-    init(engine: MemoryEngine = MemoryEngine()) throws {
+    init(engine: MemoryEngine = MemoryEngine(), limits: IndexLimits = .tiny) throws {
         self.engine = engine
-        state = try State(store: LayeredStore(engine: engine))
+        state = try State(store: LayeredStore(engine: engine), limits: limits)
     }
 
     /// Freezes, commits or retires, whichever is next.
@@ -41,7 +41,9 @@ struct Member {
     }
 
     /// What a power cut leaves: the engine as of its last commit.
-    func reopened() throws -> Member { try Member(engine: MemoryEngine(image: engine.image)) }
+    func reopened() throws -> Member {
+        try Member(engine: MemoryEngine(image: engine.image), limits: state.index.limits)
+    }
 
     mutating func apply(_ command: Command, wantsAnswer: Bool = true) throws -> Outcome {
         try state.apply(
@@ -80,7 +82,7 @@ struct Member {
         }
     }
 
-    mutating func compactAll() throws { while try !state.compactStep(maxRows: 3) {} }
+    mutating func compactAll() throws { while try !state.housekeepingStep(maxRows: 3) {} }
 
     func rows(_ table: Table) -> Int {
         let cursor = state.storeForTest.makeCursor(table)
@@ -95,11 +97,11 @@ struct Member {
 }
 
 extension Member {
-    /// The checksum of the table's name and of all rows that there are: once all compacted rows are gone, the hash.
-    func rowsChecksum() -> UInt32 {
+    /// The checksum of the table's name and of its rows in format 4: once all compacted rows are gone, the hash.
+    func rowsChecksum() throws -> UInt32 {
         var sum = CRC32C()
         sum.update(Array("versions".utf8))
-        let cursor = state.storeForTest.makeCursor(.versions)
+        let cursor = try engine(inFormat: 4).snapshot().makeCursor(.versions)
         var more = cursor.first()
         while more {
             sum.update(cursor.key)

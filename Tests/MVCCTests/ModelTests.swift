@@ -27,7 +27,7 @@ import Testing
             source = CommandSource(seed: seed)
             if seed % 2 == 0 { source.leasePercent = 40 }
             member = try Member()
-            shadow = try Member()
+            shadow = try Member(limits: .standard)
         }
 
         mutating func apply() throws {
@@ -79,6 +79,13 @@ import Testing
             let expected = then.range(query, current: then.revision, compact: then.compactRevision)
             let found = try view.result(query)
             #expect(found == expected, "\(query)")
+            guard case .success(let whole) = found else { return }
+            var (scan, collector) = (RangeScan(query, head: view.revision), RangeCollector())
+            var summary: RangeSummary?
+            while summary == nil {
+                summary = try scan.step(in: view, keysMax: source.random.int(1...3), bytesMax: 50, into: &collector)
+            }
+            #expect(collector.pairs == whole.keyValues && summary?.count == whole.count && summary?.more == whole.more)
         }
 
         mutating func keepView() throws {
@@ -121,7 +128,8 @@ import Testing
             case 72...74: try compareLeases()
             case 75...79: try keepView()
             case 80...87: try member.flushStep()
-            case 88...94: _ = try member.state.compactStep(maxRows: source.random.int(1...6))
+            case 88...94:
+                for rows in 1...source.random.int(1...12) { _ = try member.state.housekeepingStep(maxRows: rows) }
             case 95...97: try compareHashes()
             default: try restart()
             }

@@ -25,7 +25,7 @@ import Testing
         #expect(throws: ReadError.request(.compacted)) { try back.state.view.range(query("b", at: before)) }
         #expect(throws: RequestError.compacted) { try back.state.view.history(from: Revision(before + 1)) }
         // The rows of the past go as after any compaction, and the next write is the next revision.
-        while try !back.state.compactStep(maxRows: 2) {}
+        while try !back.state.housekeepingStep(maxRows: 2) {}
         try back.state.check()
         #expect(try back.state.view.range(query("b")).values == ["1"])
         _ = try back.apply(put("b", "2"))

@@ -86,13 +86,7 @@ import Testing
         var member = try Member()
         _ = try member.apply(put("a"))
         try member.flushAll()
-        let today = try #require(member.state.storeForTest.value(.meta, StateRow.rowKey))
-        #expect(today.count == 69 && today[0] == 4)
-        var row: [UInt8] = [2] + today[1..<49]
-        let sum = row.withUnsafeBytes { CRC32C.checksum($0) }
-        withUnsafeBytes(of: sum.littleEndian) { row += $0 }
-        try member.engine.commit([.put(.meta, key: StateRow.rowKey, value: row)])
-        var old = try member.reopened()
+        var old = try Member(migrating: member.engine(inFormat: 2))
         #expect(old.state.runningHash == RunningHash(value: 0, since: 1))
         _ = try old.apply(put("b"))
         try old.flushAll()

@@ -247,7 +247,8 @@ import Testing
         let engine = try damaged(member, .versions, { $0[$0.count - 1] ^= 1 }, row: 1)
         var broken = try Member(engine: engine)
         let transaction = Transaction(success: [
-            .put(PutOperation(key: bytes("c"), value: [])), .put(PutOperation(key: bytes("b"), value: [])),
+            .put(PutOperation(key: bytes("c"), value: [])),
+            .put(PutOperation(key: bytes("b"), value: [], ignoreValue: true)),
         ])
         #expect(throws: StateError.self) { try broken.apply(.transaction(transaction)) }
         #expect(broken.state.failure != nil)
@@ -255,7 +256,7 @@ import Testing
         #expect(throws: StateError.self) { try broken.state.view }
         #expect(throws: StateError.self) { try broken.state.freeze() }
         #expect(throws: StateError.self) { try broken.state.setMeta("x", []) }
-        #expect(throws: StateError.self) { try broken.state.compactStep(maxRows: 1) }
+        #expect(throws: StateError.self) { try broken.state.housekeepingStep(maxRows: 1) }
         #expect(throws: StateError.self) { try broken.state.noteApplied(LogPosition(index: 9, term: 9)) }
     }
 
@@ -268,19 +269,13 @@ import Testing
         #expect(throws: StateError.unknownCommand(tag: 77)) { try apply(CommandCodec.encode(put("a"))) }
     }
 
-    @Test func `a change that one table has and the other has not is found when history is removed`() throws {
+    @Test func `a compaction does not remove a version because the key in its row is damaged`() throws {
         var member = try Member()
-        for number in 0..<5 { _ = try member.apply(put("a", "\(number)")) }
-        _ = try member.apply(.compact(Compaction(revision: Revision(6))))
+        for number in 0..<30 { _ = try member.apply(put("k\(number)")) }
+        try member.compactAll()
+        _ = try member.apply(.compact(Compaction(revision: Revision(30))))
         try member.flushAll()
-        let otherKey = try damaged(member, .revisions, { $0[1] ^= 1 }, row: 2)
-        var broken = try Member(engine: otherKey)
-        #expect(throws: StateError.self) { try broken.compactAll() }
-        let otherKind = try damaged(member, .revisions, { $0[0] = 1 }, row: 2)
-        broken = try Member(engine: otherKind)
-        #expect(throws: StateError.self) { try broken.compactAll() }
-        let noKind = try damaged(member, .revisions, { $0[0] = 9 }, row: 2)
-        broken = try Member(engine: noKind)
+        var broken = try Member(engine: damaged(member, .revisions, { $0[$0.count - 1] ^= 1 }, row: 2))
         #expect(throws: StateError.self) { try broken.compactAll() }
         #expect(throws: StateError.self) { try broken.state.view }
     }
@@ -289,13 +284,13 @@ import Testing
         var member = try Member()
         _ = try member.apply(put("a"))
         try member.flushAll()
-        for bit in 0..<69 * 8 {
+        for bit in 0..<93 * 8 {
             let engine = try damaged(member, .meta, { $0[bit / 8] ^= 1 << UInt8(bit % 8) }, row: 0)
             #expect(throws: StateError.self) { try Member(engine: engine) }
         }
-        let row: [UInt8] = [5] + withUnsafeBytes(of: CRC32C.checksum([5]).littleEndian) { Array($0) }
+        let row: [UInt8] = [6] + withUnsafeBytes(of: CRC32C.checksum([6]).littleEndian) { Array($0) }
         let later = try damaged(member, .meta, { $0 = row }, row: 0)
-        #expect(throws: StateError.unknownFormat(5)) { try Member(engine: later) }
+        #expect(throws: StateError.unknownFormat(6)) { try Member(engine: later) }
         let empty = try damaged(member, .meta, { $0 = [] }, row: 0)
         #expect(throws: StateError.self) { try Member(engine: empty) }
         let old = try damaged(member, .meta, { $0 = StateRow().encode() }, row: 0)
@@ -312,8 +307,7 @@ import Testing
         for key in [[], [97], [97, 0, 1], [97, 0, 2] + [UInt8](repeating: 255, count: 12)] as [[UInt8]] {
             let engine = MemoryEngine(image: member.engine.image)
             try engine.commit([.put(.versions, key: key, value: [])])
-            let view = try State(store: LayeredStore(engine: engine)).view
-            #expect(throws: ReadError.self) { try view.hash() }
+            #expect(throws: StateError.self) { try State(store: LayeredStore(engine: engine)).check() }
         }
     }
 }

@@ -102,8 +102,7 @@ import Testing
         let watch = #"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#
         #expect(lines.contains("grpc_server_started_total{\(watch[...])} 0"))
         let handled = lines.filter { $0.hasPrefix("grpc_server_handled_total{") }
-        #expect(handled.count == (EtcdMethod.allCases.count - 1) * 17)
-        #expect(!lines.contains { $0.contains("RangeStream") })
+        #expect(handled.count == EtcdMethod.allCases.count * 17)
     }
 
     @Test func `peers have their buckets and bytes`() {

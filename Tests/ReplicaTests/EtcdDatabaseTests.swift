@@ -41,11 +41,9 @@ import Testing
             bump: bump, digest: digest.isEmpty ? [UInt8](repeating: 1, count: 32) : digest)
     }
 
-    private func scratch() throws -> any File { try SimulatedDisk(seed: 1).open("scratch", .create) }
-
     private func restored(_ rows: some EtcdRows, _ plan: RestorePlan) throws -> (KeyValueMachine, RestoredState) {
         let engines = OneEngine()
-        let result = try KeyValueMachine.restore(rows, by: plan, engines: engines, scratch: scratch)
+        let result = try KeyValueMachine.restore(rows, by: plan, engines: engines)
         return (try #require(try KeyValueMachine(engines: engines)), result)
     }
 
@@ -225,7 +223,7 @@ import Testing
         var found: [String] = []
         while let change = try rows.next() {
             found.append(
-                try rows.withPair(of: change, verifies: true) { pair in
+                try rows.withPair(verifies: true) { pair in
                     "\(change.id.revision.rawValue).\(change.id.number) \(change.kind) \(KeyValue(pair))"
                 })
         }
@@ -240,7 +238,7 @@ import Testing
             let target = Revision(state.revision.rawValue / 2)
             _ = try state.apply(
                 .compact(Compaction(revision: target, physical: false)), at: LogPosition(index: 10_000, term: 3))
-            _ = try state.compactStep(maxRows: 100)
+            _ = try state.housekeepingStep(maxRows: 100)
         }
         let view = try state.view
         let (machine, result) = try restored(file(view))
@@ -319,9 +317,9 @@ import Testing
     @Test func `nothing is restored over a state`() throws {
         let reader = try EtcdDatabaseReader(MemoryFile(EtcdDatabase.all[0].load()))
         let engines = OneEngine()
-        _ = try KeyValueMachine.restore(reader, by: plan(), engines: engines, scratch: scratch)
+        _ = try KeyValueMachine.restore(reader, by: plan(), engines: engines)
         #expect(throws: (any Error).self) {
-            try KeyValueMachine.restore(reader, by: plan(), engines: engines, scratch: scratch)
+            try KeyValueMachine.restore(reader, by: plan(), engines: engines)
         }
     }
 

@@ -110,7 +110,7 @@ import Zstandard
         try apply { _ = try $0.apply(.put(leased), at: $1) }
         try apply { _ = try $0.apply(.delete(DeleteOperation(KeyRange(key: Array("key3".utf8)))), at: $1) }
         try apply { _ = try $0.apply(.compact(Compaction(revision: Revision(20))), at: $1) }
-        _ = try state.compactStep(maxRows: 5)
+        _ = try state.housekeepingStep(maxRows: 5)
         try apply { _ = try $0.apply(.activate(Alarm(.noSpace, member: 1)), at: $1) }
 
         let engines = OneStaging()

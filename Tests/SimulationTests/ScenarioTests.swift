@@ -118,6 +118,7 @@ import Testing
         let reports = playLeases(.transfer, .pause, seeds: 1...12) { swarm in
             swarm.takesLocks = true
             swarm.locks.clients = 4
+            swarm.locks.writesPerStop = 2
         }
         #expect(reports.contains { $0.locksTaken > 1 })
         #expect(reports.contains { $0.fencedOff > 0 })

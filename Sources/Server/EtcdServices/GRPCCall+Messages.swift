@@ -28,7 +28,8 @@ extension GRPCCall: EventReader {
     }
 
     private static let newWork = [
-        "/Put", "/Txn", "/Range", "/Watch", "/LeaseGrant", "/Lock", "/Campaign", "/Observe", "/Snapshot",
+        "/Put", "/Txn", "/Range", "/RangeStream", "/Watch", "/LeaseGrant", "/Lock", "/Campaign", "/Observe",
+        "/Snapshot",
     ]
 
     /// Whether the caller may do everything; if not, the call ends.

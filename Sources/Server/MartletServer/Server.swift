@@ -33,7 +33,7 @@ package final class Server: Sendable {
     private let logger: Logger
     private let replica: ReplicaNode
     private let group: MultiThreadedEventLoopGroup
-    private let workers: NIOThreadPool
+    private let workers: StoreWorkers
     let clientPorts: ClientPorts
     private let listeners: [any Channel]
     /// For HTTP alone, and for metrics.
@@ -176,8 +176,7 @@ package final class Server: Sendable {
         self.replica = replica
 
         group = MultiThreadedEventLoopGroup(numberOfThreads: System.coreCount)
-        workers = NIOThreadPool(numberOfThreads: 1)
-        workers.start()
+        workers = StoreWorkers()
         let eventLoops = Array(group.makeIterator())
         let store = LocalStore(replica, configuration, storeSecurity, eventLoops: eventLoops, workers: workers) {
             directory.engines.size()
@@ -380,7 +379,7 @@ package final class Server: Sendable {
         replica.node.stop()
         discovery.shutdown()
         try? group.syncShutdownGracefully()
-        try? workers.syncShutdownGracefully()
+        workers.stop()
         store.security.audit?.stop()
     }
 }
@@ -388,7 +387,7 @@ package final class Server: Sendable {
 extension LocalStore {
     convenience init(
         _ replica: ReplicaNode, _ configuration: ServerConfiguration, _ security: Security,
-        eventLoops: [any EventLoop], workers: NIOThreadPool,
+        eventLoops: [any EventLoop], workers: StoreWorkers,
         stateSize: @escaping @Sendable () -> (total: Int, inUse: Int)
     ) {
         var watchOptions = WatchOptions()

@@ -52,10 +52,8 @@ package enum GRPCMetrics {
     private static func lines(_ counters: [GRPCMethodCounters]) -> [Line] {
         var known: [String: GRPCMethodCounters] = [:]
         for line in counters where !line.path.isEmpty { known[line.path] = line }
-        return methods.compactMap { method in
-            // This method belongs to etcd 3.7. Show it only if the server has it.
-            if method == .rangeStream, known[method.rawValue] == nil { return nil }
-            return Line(
+        return methods.map { method in
+            Line(
                 labels: labels(of: method),
                 counters: known[method.rawValue] ?? GRPCMethodCounters(path: method.rawValue))
         }

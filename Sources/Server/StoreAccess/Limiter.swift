@@ -119,6 +119,12 @@ package final class Limiter: Sendable {
         }
     }
 
+    func isInDebt(_ holders: [Holder]) -> Bool {
+        var isInDebt = false
+        update(holders) { if $0.isExhausted(.bytes) { isInDebt = true } }
+        return isInDebt
+    }
+
     func charge(bytes: Int, to holders: [Holder], at now: NIODeadline = .now()) {
         update(holders, at: now) { $0.bytes += Double(bytes) }
     }

@@ -1,6 +1,5 @@
 package import MVCC
 package import NIOCore
-package import NIOPosix
 package import RaftCore
 package import RaftRuntime
 package import Replica
@@ -56,8 +55,7 @@ package final class LocalStore: Sendable {
         let timeouts: TimeoutCauses
         let times = RequestTimes()
         let snapshots = SnapshotSlots(max: SnapshotLimits().concurrentMax)
-        /// For work that would hold up an event loop: what walks through the whole state.
-        let workers: NIOThreadPool
+        let workers: StoreWorkers
         let batches: any AnswerBatches
         let watching: Watching
         let authorization: CurrentAuthorization
@@ -68,7 +66,7 @@ package final class LocalStore: Sendable {
 
         init(
             node: RaftNode<KeyValueMachine>, limits: Limits, sizes: StateSizes, leaseClock: LeaseClock,
-            timeouts: TimeoutCauses, workers: NIOThreadPool, batches: any AnswerBatches, watching: Watching,
+            timeouts: TimeoutCauses, workers: StoreWorkers, batches: any AnswerBatches, watching: Watching,
             authorization: CurrentAuthorization, security: Security
         ) {
             self.node = node
@@ -93,7 +91,7 @@ package final class LocalStore: Sendable {
 
     package init(
         node: RaftNode<KeyValueMachine>, clusterID: UInt64, limits: Limits, eventLoops: [any EventLoop],
-        workers: NIOThreadPool, sizes: StateSizes, leaseClock: LeaseClock, timeouts: TimeoutCauses,
+        workers: StoreWorkers, sizes: StateSizes, leaseClock: LeaseClock, timeouts: TimeoutCauses,
         batches: any AnswerBatches, watching: Watching, authorization: CurrentAuthorization, security: Security
     ) {
         let shared = Shared(

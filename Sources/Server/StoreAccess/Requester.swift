@@ -36,6 +36,8 @@ final class Requester: Sendable {
         try limited { limiter throws(LimitExcess) in try limiter.requireNoDebt(of: holders) }
     }
 
+    var isInDebt: Bool { security.limiter?.isInDebt(holders) ?? false }
+
     func reserveWatch() throws(StoreError) -> AnyObject? {
         try limited { limiter throws(LimitExcess) in try limiter.reserveWatch(for: holders) }
     }

@@ -77,8 +77,25 @@ extension StoreClient {
     package func walk<Answer: Sendable>(
         _ work: @escaping @Sendable () throws(StoreError) -> Answer, _ done: @escaping Done<Answer>
     ) {
+        run(work, on: shared.workers.walks, done)
+    }
+
+    /// How many keys an event loop reads at once. That takes about a millisecond.
+    package static let keysOnLoopMax = 1_024
+
+    /// Reads a piece of a long list on another thread. Lists take turns there, and none waits for a walk.
+    package func readOffLoop<Answer: Sendable>(
+        _ work: @escaping @Sendable () throws(StoreError) -> Answer, _ done: @escaping Done<Answer>
+    ) {
+        run(work, on: shared.workers.lists, done)
+    }
+
+    private func run<Answer: Sendable>(
+        _ work: @escaping @Sendable () throws(StoreError) -> Answer, on threads: NIOThreadPool,
+        _ done: @escaping Done<Answer>
+    ) {
         let held = NIOLoopBound(done, eventLoop: eventLoop)
-        shared.workers.submit { [eventLoop] state in
+        threads.submit { [eventLoop] state in
             let result: Swift.Result<Answer, StoreError> =
                 state == .cancelled ? .failure(.undecided(.stopped)) : Swift.Result(catching: work)
             eventLoop.execute { held.value(result) }

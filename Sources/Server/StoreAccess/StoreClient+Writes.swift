@@ -93,6 +93,9 @@ extension StoreClient {
 
     private func read(_ transaction: Transaction, as caller: Caller, _ done: @escaping Done<TransactionAnswer>) {
         func evaluate(in view: StoreView) {
+            guard view.keyCount(of: transaction) <= Self.keysOnLoopMax else {
+                return readOffLoop({ () throws(StoreError) in try view.evaluate(transaction) }, done)
+            }
             done(Swift.Result { () throws(StoreError) in try view.evaluate(transaction) })
         }
         if transaction.isSerializable { return evaluate(in: view(as: caller)) }

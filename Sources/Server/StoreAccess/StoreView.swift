@@ -50,6 +50,9 @@ package struct StoreView: Sendable {
     /// one is charged, so each asks again before it starts.
     package func requireNoDebt() throws(StoreError) { try requester?.requireNoDebt() }
 
+    /// The same question for a read that waits, and is not refused.
+    package var isCallerInDebt: Bool { requester?.isInDebt ?? false }
+
     /// Goes on if the caller may do everything.
     package func requireRoot() throws(StoreError) { try check(.request, StoreClient.root) }
 
@@ -92,24 +95,48 @@ package struct StoreView: Sendable {
         }
     }
 
-    /// Hands over the pairs as they are read, and then says what there is to say beside them.
-    package func range<V: RangeVisitor>(_ query: RangeQuery, into visitor: inout V) throws(StoreError) -> RangeSummary {
+    /// Begins a range that is read in steps.
+    package func scan(_ query: RangeQuery) throws(StoreError) -> RangeScan {
         try requireNoDebt()
         try read(AuditAction("range", query.range)) { $0.mayRead(query.range) }
+        return RangeScan(query, head: revision)
+    }
+
+    /// Hands over the next pairs of a range as they are read. The scan may have begun in an earlier view.
+    /// - Returns: the rest of the answer after the last pair; nil before.
+    package func step<V: RangeVisitor>(
+        _ scan: inout RangeScan, keysMax: Int, bytesMax: Int, into visitor: inout V
+    ) throws(StoreError) -> RangeSummary? {
+        try require(AuditAction("range", scan.query.range)) { $0.mayRead(scan.query.range) }
         do throws(ReadError) {
-            guard let requester else { return try state.range(query, into: &visitor) }
+            guard let requester else {
+                return try scan.step(in: state, keysMax: keysMax, bytesMax: bytesMax, into: &visitor)
+            }
             return try withUnsafeMutablePointer(to: &visitor) { visitor throws(ReadError) in
                 var counting = CountingVisitor(visitor: visitor)
                 defer { requester.charge(bytes: counting.bytes) }
-                return try state.range(query, into: &counting)
+                return try scan.step(in: state, keysMax: keysMax, bytesMax: bytesMax, into: &counting)
             }
         } catch {
             throw failure(error)
         }
     }
 
-    /// Hands over the pairs of a range in the order of keys, until `body` has enough. (A ``range(_:)`` counts all of
-    /// its keys, however few it answers with.)
+    /// How many keys the ranges of a transaction have now, in all branches. Single keys do not count.
+    func keyCount(of transaction: Transaction) -> Int {
+        func count(_ range: KeyRange) -> Int { range.end == .single ? 0 : state.count(range) }
+        func add(_ sum: Int, _ operation: Operation) -> Int {
+            switch operation {
+            case .range(let query): sum + count(query.range)
+            case .transaction(let nested): sum + keyCount(of: nested)
+            case .put, .delete, .empty: sum
+            }
+        }
+        let compared = transaction.comparisons.reduce(0) { $0 + count($1.range) }
+        return compared + transaction.success.reduce(0, add) + transaction.failure.reduce(0, add)
+    }
+
+    /// Hands over the pairs of a range in the order of keys, until `body` has enough.
     package func forEachPair(
         in range: KeyRange, at revision: Revision = .latest, _ body: (BorrowedKeyValue) -> Bool
     ) throws(StoreError) {

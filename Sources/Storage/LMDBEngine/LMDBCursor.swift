@@ -1,6 +1,12 @@
 import CLMDB
 import StorageEngine
 
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Musl
+#endif
+
 /// A cursor over the rows of a table whose keys LMDB can hold.
 @safe final class LMDBCursor: EngineCursor {
     private let snapshot: LMDBSnapshot
@@ -10,13 +16,12 @@ import StorageEngine
     private var rowValue = unsafe MDB_val()
     /// At either end, LMDB's cursors stay on a row. These must be at no row.
     private var isPlaced = false
-    private let isIntact: LMDBEngine.RowCheck?
-    /// A longer value has pages of its own, which a count or a search must not read.
-    private static let checkedValueBytesMax = 2_048
+    /// The addresses that the kernel was last asked to read.
+    private var requested: Range<UInt> = 0..<0
+    private static let readAheadBytes: UInt = 512 << 10
 
     init(_ snapshot: LMDBSnapshot, _ table: Table) {
         self.snapshot = snapshot
-        unsafe isIntact = unsafe table == .versions ? snapshot.environment.isVersionIntact : nil
         unsafe cursor = unsafe snapshot.openCursor(table)
     }
 
@@ -26,13 +31,7 @@ import StorageEngine
         // LMDB does not accept an empty key. Every key comes after it, so go to the first.
         if unsafe key.isEmpty { return move(MDB_FIRST) }
         unsafe rowKey = unsafe MDB_val(key)
-        let isFound = move(MDB_SET_RANGE)
-        guard unsafe isIntact != nil else { return isFound }
-        // A search that a damaged key has misled ends beside that key, or between rows that do not enclose its own.
-        if isFound, unsafe compareKeys(rowKey.bytes, key) < 0 { snapshot.environment.stop(MDB_CORRUPTED) }
-        guard move(isFound ? MDB_PREV : MDB_LAST) else { return move(MDB_FIRST) }
-        if unsafe compareKeys(rowKey.bytes, key) >= 0 { snapshot.environment.stop(MDB_CORRUPTED) }
-        return move(MDB_NEXT)
+        return move(MDB_SET_RANGE)
     }
 
     func seekBefore(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -55,9 +54,6 @@ import StorageEngine
         if isPlaced {
             unsafe snapshot.environment.check(rowKey, before: snapshot.usedEnd)
             unsafe snapshot.environment.check(rowValue, before: snapshot.usedEnd)
-            if unsafe rowValue.mv_size <= Self.checkedValueBytesMax, unsafe isIntact?(key, value) == false {
-                LMDBDamage.stop(snapshot.environment.path + "/data.mdb", "a row does not match its checksum")
-            }
             return true
         }
         if code == MDB_NOTFOUND { return false }
@@ -71,7 +67,20 @@ import StorageEngine
 
     var value: UnsafeRawBufferPointer {
         precondition(isPlaced, "a cursor at no place was read")
+        if unsafe rowValue.mv_size > snapshot.environment.pageBytes { requestValue() }
         return unsafe rowValue.bytes
+    }
+
+    /// Each page of a large value that is not in memory would be a read of its own. So ask for all of them at once, and
+    /// for more if values are read in the order of the file.
+    private func requestValue() {
+        let pageBytes = snapshot.environment.pageBytes
+        let address = unsafe UInt(bitPattern: rowValue.mv_data)
+        let (start, end) = (address & ~(pageBytes - 1), unsafe address + UInt(rowValue.mv_size))
+        if requested.contains(start), end <= requested.upperBound { return }
+        let isNext = start >= requested.lowerBound && start < requested.upperBound + 4 * pageBytes
+        requested = start..<min(end + (isNext ? Self.readAheadBytes : 0), snapshot.usedEnd)
+        _ = unsafe madvise(UnsafeMutableRawPointer(bitPattern: start), requested.count, MADV_WILLNEED)
     }
 }
 

@@ -14,10 +14,7 @@ import Synchronization
 /// and the writer never wait for each other. Rows are read directly from the mapped file. The format is in
 /// `Documentation/formats/lmdb-engine.md`.
 package final class LMDBEngine: StorageEngine {
-    /// Whether a row matches its own checksum.
-    package typealias RowCheck = @Sendable (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
-
-    @safe package struct Options: Sendable {
+    package struct Options: Sendable {
         /// The address space for the file, which is also the greatest size of the file. It costs neither memory nor
         /// disk. If the system does not grant it, the engine tries half of it, and so on.
         package var mapBytes = 1 << 40
@@ -29,9 +26,6 @@ package final class LMDBEngine: StorageEngine {
         /// If the file is not larger than this, all its pages are checked before it is opened. In a larger file, the
         /// leaves of the tables are not checked (decision 0011).
         package var checkedBytesMax = 1 << 30
-        /// LMDB has no checksums, and a damaged key would hide its row from a search. So cursors of the table
-        /// `versions` check the rows that they pass, and the rows on both sides of a sought key.
-        package var isVersionIntact: RowCheck?
 
         package init() {}
     }

@@ -44,12 +44,13 @@ import Synchronization
     let path: String
     let handle: OpaquePointer
     let longTable: MDB_dbi
+    /// It has a record for each of the other tables.
+    let mainTable: MDB_dbi
     /// The longest key that LMDB can hold.
     let keyBytesMax: Int
     /// The address of the mapped file, and the size of its pages.
     let mapBase: UInt
     let pageBytes: UInt
-    let isVersionIntact: LMDBEngine.RowCheck?
     private let tables: InlineArray<5, MDB_dbi>
     private let state: Mutex<State>
 
@@ -68,12 +69,12 @@ import Synchronization
                 let map = unsafe try LMDBEnvironment.findMap(environment, path)
                 LMDBDamage.register(base: map.base, bytes: map.bytes, path: path + "/data.mdb")
                 self.path = path
-                unsafe isVersionIntact = unsafe options.isVersionIntact
                 mapBase = map.base
                 pageBytes = UInt(map.pageBytes)
                 unsafe handle = unsafe environment
                 tables = opened.tables
                 longTable = opened.longTable
+                mainTable = opened.mainTable
                 keyBytesMax = unsafe Int(mdb_env_get_maxkeysize(environment))
                 state = Mutex(State(longRows: [(opened.transaction, opened.longRows)]))
             } catch {
@@ -273,6 +274,7 @@ import Synchronization
     private struct Opened {
         var tables = InlineArray<5, MDB_dbi>(repeating: 0)
         var longTable: MDB_dbi = 0
+        var mainTable: MDB_dbi = 0
         var longRows = LongRows()
         var transaction = 0
     }
@@ -287,6 +289,7 @@ import Synchronization
             unsafe try LMDBFailure.check(mdb_dbi_open(transaction, nil, 0, &main), path)
             var status = MDB_stat()
             unsafe try LMDBFailure.check(mdb_stat(transaction, main, &status), path)
+            opened.mainTable = main
             let isNew = status.ms_entries == 0
             if isNew {
                 unsafe try writeFormat(transaction, main, path)
@@ -316,7 +319,7 @@ import Synchronization
     }
 
     /// The names are on disk, so they must not change when a case is renamed.
-    private static func name(of table: Table) -> String {
+    static func name(of table: Table) -> String {
         switch table {
         case .versions: "versions"
         case .revisions: "revisions"

@@ -62,6 +62,18 @@ import StorageEngine
         return LongRowCursor(self, longRows.makeCursor(table), cursor)
     }
 
+    func values(_ table: Table, ofMany keys: UnsafeRawBufferPointer, keyBytes: Int) -> [UnsafeRawBufferPointer?] {
+        var name = LMDBEnvironment.name(of: table)
+        let record = name.withUTF8 { unsafe value(environment.mainTable, UnsafeRawBufferPointer($0)) }
+        // A table's record ends with the number of its root page.
+        guard keyBytes >= 8, let record = unsafe record, record.count == 48 else { return unsafe [] }
+        let map = unsafe UnsafeRawBufferPointer(
+            start: UnsafeRawPointer(bitPattern: environment.mapBase), count: Int(usedEnd - environment.mapBase))
+        let root = unsafe record.loadUnaligned(fromByteOffset: 40, as: UInt64.self)
+        return unsafe LMDBBatchSearch(map: map, pageBytes: Int(environment.pageBytes), root: root)
+            .values(of: keys, keyBytes: keyBytes)
+    }
+
     func isEmpty(_ table: Table) -> Bool { rowCounts[Int(table.rawValue)] == 0 }
 
     /// Valid as long as the snapshot is.

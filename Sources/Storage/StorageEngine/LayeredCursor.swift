@@ -78,48 +78,28 @@
         return settle()
     }
 
-    /// Like ``seek(_:)``, but faster, and only for rows that begin with the first `prefixCount` bytes of `key`.
-    ///
-    /// It requires a table with this rule: among the rows with the same prefix, later writes sort first, and no row is
-    /// written twice. Then the first match in the newest layer is the result, and the older layers need not be
-    /// searched.
+    /// Moves to the row with exactly this key; false if there is none. It stops at the newest layer that has the key.
     ///
     /// After this, only ``key`` and ``value`` can be read. Seek again before moving.
-    /// - Returns: false if no row from `key` on has the prefix.
-    package func seekNewest(_ key: UnsafeRawBufferPointer, prefixCount: Int) -> Bool {
-        let prefix = unsafe UnsafeRawBufferPointer(rebasing: key[..<prefixCount])
+    package func find(_ key: UnsafeRawBufferPointer) -> Bool {
         if !isEngineAlone {
-            unsafe activeKey = nil
-            unsafe frozenKey = nil
-            unsafe engineKey = nil
-            (activeIsCurrent, frozenIsCurrent, engineIsCurrent) = (false, false, false)
-            current = .none
-            if unsafe active?.seek(key) == true, let found = unsafe active?.key, unsafe begins(found, with: prefix) {
-                // The tombstone hides a row of an older layer. Use the normal merge to find out which.
-                if active?.isTombstone == true { return unsafe seek(key) && begins(self.key, with: prefix) }
-                unsafe activeKey = unsafe found
+            if unsafe active?.find(key) == true {
+                setActive(true)
                 current = .active
-                return true
+                return active?.isTombstone == false
             }
-            if unsafe frozen?.seek(key) == true, let found = unsafe frozen?.key, unsafe begins(found, with: prefix) {
-                if frozen?.isTombstone == true { return unsafe seek(key) && begins(self.key, with: prefix) }
-                unsafe frozenKey = unsafe found
+            if unsafe frozen?.find(key) == true {
+                setFrozen(true)
                 current = .frozen
-                return true
+                return frozen?.isTombstone == false
             }
             openEngine()
         }
-        guard let engine, unsafe engine.seek(key), unsafe begins(engine.key, with: prefix) else { return false }
-        if !isEngineAlone {
-            unsafe engineKey = unsafe engine.key
-            current = .engine
-        }
-        return true
-    }
-
-    private func begins(_ row: UnsafeRawBufferPointer, with prefix: UnsafeRawBufferPointer) -> Bool {
-        guard row.count >= prefix.count else { return false }
-        return unsafe keysAreEqual(UnsafeRawBufferPointer(rebasing: row[..<prefix.count]), prefix)
+        guard let engine, unsafe engine.seek(key) else { return false }
+        let found = unsafe engine.key
+        unsafe engineKey = unsafe found
+        current = .engine
+        return unsafe keysAreEqual(found, key)
     }
 
     package func first() -> Bool {

@@ -26,6 +26,13 @@ package struct LayeredStore: Sendable {
         unsafe active.set(table, key, value)
     }
 
+    /// Puts a row whose value the caller writes in place, before the store is used again.
+    package mutating func reserve(
+        _ table: Table, key: UnsafeRawBufferPointer, valueCount: Int
+    ) -> UnsafeMutableRawBufferPointer {
+        unsafe active.reserve(table, key, valueCount: valueCount)
+    }
+
     package mutating func delete(_ table: Table, key: [UInt8]) {
         active.set(table, key: key, value: nil)
     }
@@ -57,20 +64,21 @@ package struct LayeredStore: Sendable {
     package mutating func retire() throws(EngineError) {
         guard let frozen else { preconditionFailure("nothing is frozen") }
         precondition(frozen.isCommitted, "a frozen layer was retired before it was committed")
-        moment = try EngineMoment(engine)
+        moment = try EngineMoment(engine, after: moment)
         self.frozen = nil
     }
 }
 
-/// An engine snapshot, and which of its tables are empty.
+/// An engine snapshot, and which of its tables are known to be empty.
 final class EngineMoment: Sendable {
     let snapshot: any EngineSnapshot
     private let emptyTables: [Bool]
 
-    init(_ engine: any StorageEngine) throws(EngineError) {
+    /// A table that had rows is not asked again. An engine may have to pass many deleted rows to find its first one.
+    init(_ engine: any StorageEngine, after previous: EngineMoment? = nil) throws(EngineError) {
         let snapshot = try engine.snapshot()
         self.snapshot = snapshot
-        emptyTables = Table.allCases.map { snapshot.isEmpty($0) }
+        emptyTables = Table.allCases.map { previous?.isEmpty($0) != false && snapshot.isEmpty($0) }
     }
 
     func isEmpty(_ table: Table) -> Bool { emptyTables[Int(table.rawValue)] }

@@ -35,6 +35,14 @@ package struct LayeredView: Sendable {
         }
     }
 
+    /// What the engine has for many keys (``EngineSnapshot/values(_:ofMany:keyBytes:)``). It ignores the newer layers,
+    /// so it is only for rows that are known to exist, and never change.
+    package func flushedValues(
+        _ table: Table, ofMany keys: UnsafeRawBufferPointer, keyBytes: Int
+    ) -> [UnsafeRawBufferPointer?] {
+        unsafe layers.moment.snapshot.values(table, ofMany: keys, keyBytes: keyBytes)
+    }
+
     package func makeCursor(_ table: Table) -> LayeredCursor {
         let frozen = layers.frozen?.trees
         return LayeredCursor(

@@ -1,8 +1,8 @@
 /// The tables of the replicated state. The raw values are on disk, so never reuse them.
 package enum Table: UInt8, Sendable, CaseIterable {
-    /// `key · ~revision -> record`: every version of every key, newest first.
+    /// `revision -> record`: the value of every version, in the order in which they were written.
     case versions = 0
-    /// `revision -> key, kind`: all changes in the order in which they happened.
+    /// `revision -> key, kind`: the same changes without their values.
     case revisions = 1
     /// Single values under names: applied index, configuration, progress of compaction, members, alarms.
     case meta = 2
@@ -63,6 +63,10 @@ package protocol EngineSnapshot: AnyObject, Sendable {
     func makeCursor(_ table: Table) -> any EngineCursor
     /// Whether the table has no rows. The default implementation asks a cursor.
     func isEmpty(_ table: Table) -> Bool
+    /// Looks up many keys at once, if the engine can do that faster than one by one. The default does nothing.
+    /// - Parameter keys: one after the other, each of `keyBytes` bytes.
+    /// - Returns: no values, or one for each key, valid as long as the snapshot. Nil says nothing: ask a cursor.
+    func values(_ table: Table, ofMany keys: UnsafeRawBufferPointer, keyBytes: Int) -> [UnsafeRawBufferPointer?]
 }
 
 /// A position in a table's order. Only one thread may use it. It keeps its snapshot alive.
@@ -107,4 +111,8 @@ extension StorageEngine {
 
 extension EngineSnapshot {
     package func isEmpty(_ table: Table) -> Bool { !makeCursor(table).first() }
+
+    package func values(
+        _ table: Table, ofMany keys: UnsafeRawBufferPointer, keyBytes: Int
+    ) -> [UnsafeRawBufferPointer?] { unsafe [] }
 }

@@ -33,6 +33,9 @@ package struct TreeCursor: @unchecked Sendable {
         return next()
     }
 
+    /// Moves to exactly this key; false if there is none.
+    mutating func find(_ key: UnsafeRawBufferPointer) -> Bool { unsafe seek(key) && keysAreEqual(row.key, key) }
+
     /// Moves to the last key that is less; false if there is none.
     package mutating func seekBefore(_ key: UnsafeRawBufferPointer) -> Bool {
         guard let node = unsafe leafNode(of: key) else { return false }

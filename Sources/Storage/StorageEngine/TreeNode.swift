@@ -18,17 +18,15 @@
         unsafe self.base = base
     }
 
-    init(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer?, in arena: TreeArena) {
-        let valueCount = unsafe value?.count ?? 0
+    /// A row whose value is still to be written; a tombstone without a count.
+    init(key: UnsafeRawBufferPointer, valueCount count: Int?, in arena: TreeArena) {
+        let valueCount = count ?? 0
         precondition(key.count < Int(UInt32.max) && valueCount < Int(UInt32.max), "a key or value of 4 GiB")
         let place = unsafe arena.allocate(TreeRow.headerBytes + key.count + valueCount)
         unsafe place.storeBytes(of: UInt32(key.count), as: UInt32.self)
-        unsafe place.storeBytes(of: value == nil ? 0 : UInt32(valueCount) + 1, toByteOffset: 4, as: UInt32.self)
+        unsafe place.storeBytes(of: count == nil ? 0 : UInt32(valueCount) + 1, toByteOffset: 4, as: UInt32.self)
         if let bytes = key.baseAddress {
             unsafe (place + TreeRow.headerBytes).copyMemory(from: bytes, byteCount: key.count)
-        }
-        if let bytes = unsafe value?.baseAddress {
-            unsafe (place + TreeRow.headerBytes + key.count).copyMemory(from: bytes, byteCount: valueCount)
         }
         unsafe base = UnsafeRawPointer(place)
     }

@@ -74,9 +74,18 @@ package struct TreeSet: @unchecked Sendable {
 
     /// Inserts or replaces a row. Without a value, it becomes a tombstone.
     package mutating func set(_ table: Table, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) {
+        let place = unsafe reserve(table, key, valueCount: value?.count)
+        if let value = unsafe value { unsafe place.copyMemory(from: value) }
+    }
+
+    /// The same for a value that the caller writes in place, before this tree is used again.
+    mutating func reserve(
+        _ table: Table, _ key: UnsafeRawBufferPointer, valueCount: Int?
+    ) -> UnsafeMutableRawBufferPointer {
         own()
-        let row = unsafe TreeRow(key: key, value: value, in: owner.arena)
+        let row = unsafe TreeRow(key: key, valueCount: valueCount, in: owner.arena)
         trees[Int(table.rawValue)].insert(row, epoch: owner.epoch, in: owner.arena)
+        return unsafe UnsafeMutableRawBufferPointer(mutating: row.value ?? UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
     package mutating func set(_ table: Table, key: [UInt8], value: [UInt8]?) {

@@ -57,7 +57,7 @@ package struct TransactionAnswer: Hashable, Sendable {
     }
 }
 
-package indirect enum OperationAnswer: Hashable, Sendable {
+package enum OperationAnswer: Hashable, Sendable {
     case range(RangeAnswer)
     case put(PutAnswer)
     case delete(DeleteAnswer)

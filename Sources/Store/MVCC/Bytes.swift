@@ -23,7 +23,19 @@ func haveEqualBytes(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) ->
     return unsafe memcmp(first, second, a.count) == 0
 }
 
-/// Whether `bytes` contains a zero byte, which is the only byte that must be escaped in the tables' keys.
+func sharedPrefixCount(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
+    let limit = min(a.count, b.count)
+    var count = 0
+    while count + 8 <= limit,
+        unsafe a.loadUnaligned(fromByteOffset: count, as: UInt64.self)
+            == b.loadUnaligned(fromByteOffset: count, as: UInt64.self)
+    {
+        count += 8
+    }
+    while count < limit, unsafe a[count] == b[count] { count += 1 }
+    return count
+}
+
 func containsZero(_ bytes: UnsafeRawBufferPointer) -> Bool {
     guard let base = bytes.baseAddress else { return false }
     return unsafe memchr(base, 0, bytes.count) != nil
@@ -60,25 +72,22 @@ func containsZero(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let target = unsafe resize(bytes.count)
         if let source = bytes.baseAddress { unsafe target.copyMemory(from: source, byteCount: bytes.count) }
     }
+}
 
-    /// Makes room for more bytes, and keeps the existing ones.
-    mutating func grow(to count: Int) -> UnsafeMutableRawPointer {
-        if count > capacity {
-            let wider = max(count, capacity * 2)
-            let new = UnsafeMutableRawPointer.allocate(byteCount: wider, alignment: 8)
-            unsafe new.copyMemory(from: base, byteCount: self.count)
-            unsafe base.deallocate()
-            unsafe base = unsafe new
-            capacity = wider
-        }
-        self.count = count
-        return unsafe base
+/// Formats bytes for an error message, shortened to fit on a line.
+func hex(_ bytes: UnsafeRawBufferPointer) -> String {
+    let digits = Array("0123456789abcdef")
+    var text = ""
+    for index in 0..<min(bytes.count, 64) {
+        let byte = unsafe bytes[index]
+        text.append(digits[Int(byte >> 4)])
+        text.append(digits[Int(byte & 15)])
     }
+    return bytes.count > 64 ? text + "… (\(bytes.count) bytes)" : text
+}
 
-    mutating func shrink(to count: Int) { self.count = min(count, self.count) }
-
-    mutating func setLast(_ byte: UInt8) {
-        precondition(count > 0, "no byte to set")
-        unsafe base.storeBytes(of: byte, toByteOffset: count - 1, as: UInt8.self)
-    }
+/// Like `withUnsafeBytes`, but with typed errors.
+@inline(__always)
+func withBytes<R, E: Error>(_ bytes: [UInt8], _ body: (UnsafeRawBufferPointer) throws(E) -> R) throws(E) -> R {
+    try unsafe bytes.withUnsafeBufferPointer { bytes throws(E) in try unsafe body(UnsafeRawBufferPointer(bytes)) }
 }

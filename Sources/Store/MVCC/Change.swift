@@ -1,7 +1,5 @@
-internal import StorageEngine
-
 /// One change that a command has made, for watchers.
-package struct Change: Hashable, Sendable {
+package struct Change: Equatable, Sendable {
     /// The kind of a change. The raw values are on disk in the table `revisions`.
     package enum Kind: UInt8, Sendable {
         case put = 0
@@ -12,6 +10,10 @@ package struct Change: Hashable, Sendable {
     package var id: ChangeID
     /// The pair after the change. As in etcd's events, a deletion has only the key and the mod revision.
     package var keyValue: KeyValue
+    /// The version that the key had one revision earlier, if the command knew it. That saves watchers a search.
+    var replaced: IndexedChange?
+
+    package static func == (a: Change, b: Change) -> Bool { (a.kind, a.id, a.keyValue) == (b.kind, b.id, b.keyValue) }
 }
 
 /// Iterates over all changes that are still stored, in the order in which they happened. This includes compacted
@@ -19,42 +21,23 @@ package struct Change: Hashable, Sendable {
 ///
 /// Only one thread at a time may use it.
 package struct ChangeRows {
-    private let changes: LayeredCursor
-    private let versions: LayeredCursor
-    private let head: Revision
-    private var hasBegun = false
+    private var changes: RevisionCursor
+    private var current: RevisionRow?
+    private let reader: VersionReader
 
-    package init(_ view: ReadView) {
-        changes = view.layers.makeCursor(.revisions)
-        versions = view.layers.makeCursor(.versions)
-        head = view.revision
-    }
+    package init(_ view: ReadView) { (changes, reader) = (RevisionCursor(view.layers), view.reader) }
 
     /// Moves to the next change, or to the first one at the beginning; nil after the last.
     package mutating func next() throws(StateError) -> (id: ChangeID, kind: Change.Kind)? {
-        let isThere = hasBegun ? changes.next() : changes.first()
-        hasBegun = true
-        guard isThere else { return nil }
-        let id = try unsafe RevisionRow.change(changes.key)
-        guard id.revision <= head else {
-            throw .corrupt("revisions: \(id.revision.rawValue) is newer than the state's \(head.rawValue)")
-        }
-        return (id, try unsafe RevisionRow.content(changes.value).kind)
+        current = try changes.next()
+        return current.map { ($0.change.id, $0.change.kind) }
     }
 
     /// Calls `body` with the pair of the current change. For a deletion, the pair has only the key.
     /// - Parameter verifies: whether to verify the value's checksum. If false, only the lengths are correct, and the
     ///   value need not be read from disk.
-    package func withPair<R>(
-        of change: (id: ChangeID, kind: Change.Kind), verifies: Bool, _ body: (BorrowedKeyValue) -> R
-    ) throws(StateError) -> R {
-        let key = try unsafe RevisionRow.content(changes.value).key
-        try unsafe VersionReader.seek(versions, key, change.id, change.kind)
-        guard change.kind == .put else { return unsafe body(BorrowedKeyValue(deleted: key, at: change.id.revision)) }
-        let record =
-            verifies
-            ? try unsafe VersionRecord(row: versions.key, versions.value)
-            : try unsafe VersionRecord(unverified: versions.value, row: versions.key)
-        return unsafe body(BorrowedKeyValue(key: key, revision: change.id.revision.rawValue, content: record))
+    package func withPair<R>(verifies: Bool, _ body: (BorrowedKeyValue) -> R) throws(StateError) -> R {
+        guard let current else { preconditionFailure("there is no current change") }
+        return body(try unsafe reader.pair(current.key, of: current.change, verifies: verifies))
     }
 }

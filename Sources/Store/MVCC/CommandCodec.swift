@@ -73,7 +73,7 @@ package enum CommandCodec {
 
     /// Encodes any command, with `prefixBytes` zero bytes before it.
     package static func encode(_ command: Command, prefixBytes: Int = 0) -> [UInt8] {
-        var writer = ByteWriter(reservingCapacity: prefixBytes + 64)
+        var writer = ByteWriter(reservingCapacity: prefixBytes + 64 + likelyBytes(of: command))
         for _ in 0..<prefixBytes { writer.write(UInt8(0)) }
         writer.write(version)
         switch command {
@@ -92,6 +92,14 @@ package enum CommandCodec {
             writer.writeVarint(UInt64(bitPattern: compaction.revision.rawValue))
         }
         return writer.finish()
+    }
+
+    /// Most transactions compare a key, and put or read it. Their record should not be copied while it grows.
+    private static func likelyBytes(of command: Command) -> Int {
+        guard case .transaction(let transaction) = command, case .put(let put) = transaction.success.first else {
+            return 0
+        }
+        return 3 * put.key.count + put.value.count
     }
 
     private static func write(_ put: PutOperation, to writer: inout ByteWriter) {
@@ -221,19 +229,38 @@ package enum CommandCodec {
         var value: UnsafeRawBufferPointer
         var lease: LeaseID
         var flags: PutFlags
+        /// Set if the put is the only operation of a transaction whose only condition is that its key has this mod
+        /// revision. Kubernetes writes everything that way.
+        var expectedRevision: Int64?
     }
 
-    /// Decodes a put; nil if the record has another command.
+    /// Decodes a put, also one with an expected revision; nil if the record has another command.
     static func decodeIfPut(_ bytes: UnsafeRawBufferPointer) throws(StateError) -> BorrowedPut? {
-        guard try unsafe tag(of: bytes) == .put else { return nil }
+        let tag = try unsafe tag(of: bytes)
         var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: bytes[2...]))
         do throws(DecodingError) {
+            guard tag == .put else { return tag == .transaction ? try readConditionalPut(&reader) : nil }
             let put = try readBorrowedPut(&reader)
             try reader.expectEnd()
             return put
         } catch {
-            throw .undecodableCommand("put record, byte \(reader.offset + 2): \(error)")
+            throw .undecodableCommand("\(tag) record, byte \(reader.offset + 2): \(error)")
         }
+    }
+
+    /// Reads a transaction up to its second branch.
+    private static func readConditionalPut(_ reader: inout ByteReader) throws(DecodingError) -> BorrowedPut? {
+        let (modRevisionTarget, singleKey): (UInt8, UInt8) = (2, 0)
+        guard try readCount(&reader) == 1, try reader.readByte() == Comparison.Relation.equal.rawValue,
+            try reader.readByte() == modRevisionTarget
+        else { return nil }
+        let revision = try readNumber(&reader)
+        guard try reader.readByte() == singleKey else { return nil }
+        let key = try unsafe reader.readLengthPrefixed()
+        guard try readCount(&reader) == 1, try reader.readByte() == OperationTag.put.rawValue else { return nil }
+        var put = try readBorrowedPut(&reader)
+        put.expectedRevision = revision
+        return unsafe haveEqualBytes(put.key, key) ? put : nil
     }
 
     private static func tag(of bytes: UnsafeRawBufferPointer) throws(StateError) -> Tag {

@@ -1,5 +1,3 @@
-internal import StorageEngine
-
 /// Receives the changes that a ``HistoryReader`` finds.
 package protocol HistoryVisitor {
     /// Says whether this change is needed. Most changes are not, because history has the changes of all keys, and
@@ -33,103 +31,44 @@ package enum HistoryInterest: Sendable {
 /// A step always ends with a complete revision, whatever its limit is, because the changes of one revision are reported
 /// together.
 package struct HistoryReader: Sendable {
-    private let layers: LayeredView
-    private let head: Revision
-    private let compactRevision: Revision
+    private let view: ReadView
     /// Everything before this revision was visited.
     package private(set) var next: Revision
 
-    init(layers: LayeredView, head: Revision, compactRevision: Revision, next: Revision) {
-        self.layers = layers
-        self.head = head
-        self.compactRevision = compactRevision
-        self.next = next
-    }
+    init(view: ReadView, next: Revision) { (self.view, self.next) = (view, next) }
 
     /// Whether everything up to the view's revision was visited.
-    package var isAtEnd: Bool { next > head }
+    package var isAtEnd: Bool { next > view.revision }
 
     /// Reads about `rowsMax` changes, or fewer if the visitor has enough.
     package mutating func step<V: HistoryVisitor>(rowsMax: Int, into visitor: inout V) throws(StateError) {
         precondition(rowsMax > 0, "a step of no rows does not end")
         guard !isAtEnd else { return }
-        let changes = layers.makeCursor(.revisions)
-        let pairs = reader
-        let earlier = reader
-        var more = unsafe RevisionRow.withKey(ChangeID(revision: next, number: 0)) { unsafe changes.seek($0) }
+        var changes = RevisionCursor(view.layers, from: ChangeID(revision: next, number: 0), verifiesStart: true)
+        let (pairs, earlier) = (view.reader, view.reader)
+        defer { withExtendedLifetime((changes, pairs, earlier)) {} }
         var rows = 0
         var last = next
-        while more {
-            let id = try unsafe RevisionRow.change(changes.key)
-            guard id.revision <= head else {
-                throw .corrupt("revisions: \(id.revision.rawValue) is newer than the state's \(head.rawValue)")
-            }
+        while let row = try changes.next() {
+            let (id, kind) = (row.change.id, row.change.kind)
             if id.revision > last, rows >= rowsMax || visitor.isFull {
                 next = id.revision
                 return
             }
             last = id.revision
             rows += 1
-            let (kind, key) = try unsafe RevisionRow.content(changes.value)
-            let interest = unsafe visitor.interest(in: key, kind, at: id.revision)
-            if interest != .none {
-                let keyValue = try unsafe pairs.pair(key, of: id, kind)
-                var previous: BorrowedKeyValue?
-                // As in etcd, there is no lookup of the previous pair if the change has created the key.
-                let isCreation = kind == .put && keyValue.createRevision == id.revision
-                if interest == .changeAndPrevious, !isCreation, id.revision > compactRevision {
-                    previous = try unsafe earlier.pair(key, at: id.revision.rawValue - 1)
-                }
-                visitor.visit(BorrowedChange(kind: kind, id: id, keyValue: keyValue), previous: previous)
+            let interest = unsafe visitor.interest(in: row.key, kind, at: id.revision)
+            guard interest != .none else { continue }
+            let keyValue = try unsafe pairs.pair(row.key, of: row.change)
+            var previous: BorrowedKeyValue?
+            // As in etcd, there is no lookup of the previous pair if the change has created the key.
+            let isCreation = kind == .put && keyValue.createRevision == id.revision
+            if interest == .changeAndPrevious, !isCreation, id.revision > view.compactRevision {
+                previous = try unsafe earlier.pair(row.key, at: id.revision.rawValue - 1)
             }
-            more = changes.next()
+            visitor.visit(BorrowedChange(kind: kind, id: id, keyValue: keyValue), previous: previous)
         }
-        next = Revision(head.rawValue + 1)
-    }
-
-    private var reader: VersionReader {
-        VersionReader(
-            cursor: layers.makeCursor(.versions), revision: head.rawValue, compactRevision: compactRevision.rawValue)
-    }
-}
-
-extension VersionReader {
-    /// The pair that a change has written, with a verified checksum.
-    func pair(
-        _ key: UnsafeRawBufferPointer, of change: ChangeID, _ kind: Change.Kind
-    ) throws(StateError) -> BorrowedKeyValue {
-        try unsafe Self.seek(cursor, key, change, kind)
-        guard kind == .put else { return unsafe BorrowedKeyValue(deleted: key, at: change.revision) }
-        return unsafe BorrowedKeyValue(
-            key: key, revision: change.revision.rawValue,
-            content: try VersionRecord(row: cursor.key, cursor.value))
-    }
-
-    /// Moves to the version that a change has written. It must exist and be of the same kind.
-    static func seek(
-        _ cursor: LayeredCursor, _ key: UnsafeRawBufferPointer, _ change: ChangeID, _ kind: Change.Kind
-    ) throws(StateError) {
-        let isFound = unsafe VersionKey.withPrefix(key) { prefix, count in
-            unsafe VersionKey.storeChange(change.revision.rawValue, change.number, at: prefix.baseAddress! + count)
-            let row = UnsafeRawBufferPointer(prefix)
-            return unsafe cursor.seek(row) && haveEqualBytes(cursor.key, row)
-        }
-        guard isFound else {
-            throw .corrupt(
-                unsafe "versions: no row for change \(change.revision.rawValue).\(change.number) of key \(hex(key))")
-        }
-        guard try unsafe VersionRecord.isDeletion(row: cursor.key, cursor.value) == (kind == .delete) else {
-            throw .corrupt("revisions: change \(change.revision.rawValue).\(change.number) is not what its version is")
-        }
-    }
-}
-
-extension BorrowedKeyValue {
-    /// The pair for a deletion.
-    init(deleted key: UnsafeRawBufferPointer, at revision: Revision) {
-        unsafe self.init(
-            key: key, value: UnsafeRawBufferPointer(start: nil, count: 0), createRevision: Revision(0),
-            modRevision: revision, version: 0, lease: .none)
+        next = Revision(view.revision.rawValue + 1)
     }
 }
 
@@ -137,30 +76,56 @@ extension ReadView {
     /// The changes from `revision` up to the view's revision. Those before the compact revision can no longer be read.
     package func history(from revision: Revision) throws(RequestError) -> HistoryReader {
         guard revision >= compactRevision else { throw .compacted }
-        return HistoryReader(
-            layers: layers, head: self.revision, compactRevision: compactRevision, next: max(revision, .first))
+        return HistoryReader(view: self, next: max(revision, .first))
     }
+}
 
-    /// The pair before a change, for watchers; nil if the change has created the key, or if the previous revision can
-    /// no longer be read.
-    package func previous(of change: Change) throws(StateError) -> KeyValue? {
+/// Reads the pairs that some changes have replaced, for watchers.
+package struct PreviousPairs {
+    private let changes: [Change]
+    private let reader: VersionReader
+    private var lastPlace: Int?
+    /// Versions that are expected to be read next, in reverse order.
+    private var ahead: [IndexedVersion] = []
+
+    private static let aheadMax = 32
+
+    package init(of changes: [Change], in view: ReadView) { (self.changes, reader) = (changes, view.reader) }
+
+    /// Calls `body` with the pair of a change, and the one before it. That is nil if the change has created the key, or
+    /// if the previous revision can no longer be read.
+    package mutating func withPairs(
+        at place: Int, _ body: (BorrowedKeyValue, _ previous: BorrowedKeyValue?) -> Void
+    ) throws(StateError) {
+        let change = changes[place]
         let revision = change.id.revision
-        if change.kind == .put, change.keyValue.createRevision == revision { return nil }
-        guard revision > compactRevision else { return nil }
-        let reader = reader
-        defer { withExtendedLifetime(reader.cursor) {} }
-        return try unsafe withBytes(change.keyValue.key) { key throws(StateError) in
-            try unsafe reader.pair(key, at: revision.rawValue - 1).map { KeyValue($0) }
+        defer { lastPlace = place }
+        try change.keyValue.withBorrowed { pair throws(StateError) in
+            guard pair.createRevision != revision, revision.rawValue > reader.compactRevision else {
+                return body(pair, nil)
+            }
+            guard let replaced = change.replaced else {
+                return body(pair, try unsafe reader.pair(pair.key, at: revision.rawValue - 1))
+            }
+            while let next = ahead.last, next.change != replaced { ahead.removeLast() }
+            // After two changes in a row, somebody probably watches most of them.
+            if ahead.isEmpty, lastPlace == place - 1 {
+                ahead = changes[place...].prefix(Self.aheadMax).reversed().compactMap { change in
+                    change.replaced.map { IndexedVersion(change: $0) }
+                }
+                reader.findRecords(of: &ahead)
+            }
+            body(pair, try unsafe reader.pair(pair.key, ahead.popLast() ?? IndexedVersion(change: replaced)))
         }
     }
 }
 
 extension KeyValue {
     /// Calls `body` with the pair, without copying it.
-    package func withBorrowed<R>(_ body: (BorrowedKeyValue) -> R) -> R {
-        unsafe withBytes(key) { key in
-            unsafe withBytes(value) { value in
-                unsafe body(
+    package func withBorrowed<E>(_ body: (BorrowedKeyValue) throws(E) -> Void) throws(E) {
+        try unsafe withBytes(key) { key throws(E) in
+            try unsafe withBytes(value) { value throws(E) in
+                try unsafe body(
                     BorrowedKeyValue(
                         key: key, value: value, createRevision: createRevision, modRevision: modRevision,
                         version: version, lease: lease))

@@ -68,6 +68,11 @@
         /// The running hash does not cover users and roles.
         package static let hashWithoutUsers = Self(rawValue: 1 << 23)
 
+        // The index.
+
+        /// A compaction removes rows that are newer than the index's checkpoint.
+        package static let removesBeyondCheckpoint = Self(rawValue: 1 << 24)
+
         package static let ofUsers: Self = [
             .outdatedJudgementCounts, .commandsFromBeforeCount, .snapshotLosesRoles, .hashWithoutUsers,
         ]
@@ -98,6 +103,7 @@
             ("commandsFromBeforeCount", .commandsFromBeforeCount),
             ("snapshotLosesRoles", .snapshotLosesRoles),
             ("hashWithoutUsers", .hashWithoutUsers),
+            ("removesBeyondCheckpoint", .removesBeyondCheckpoint),
         ]
     }
 #endif
@@ -113,6 +119,7 @@ extension State {
         var leavesLeaseKeyBehind: Bool { faults.contains(.leavesLeaseKeyBehind) }
         var putKeepsLease: Bool { faults.contains(.putKeepsLease) }
         var renewsInMemoryOnly: Bool { faults.contains(.renewsInMemoryOnly) }
+        var removesBeyondCheckpoint: Bool { faults.contains(.removesBeyondCheckpoint) }
         var hashesUsers: Bool { !faults.contains(.hashWithoutUsers) }
     #else
         @inline(__always) var dropsCompactedDelete: Bool { false }
@@ -123,6 +130,7 @@ extension State {
         @inline(__always) var leavesLeaseKeyBehind: Bool { false }
         @inline(__always) var putKeepsLease: Bool { false }
         @inline(__always) var renewsInMemoryOnly: Bool { false }
+        @inline(__always) var removesBeyondCheckpoint: Bool { false }
         @inline(__always) var hashesUsers: Bool { true }
     #endif
 }

@@ -23,13 +23,14 @@ package struct LeaseID: RawRepresentable, Hashable, Comparable, Sendable {
 }
 
 /// One change: its revision, and its number within that revision, from zero.
-package struct ChangeID: Hashable, Comparable, Sendable {
+package struct ChangeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     package var revision: Revision
     package var number: UInt32
     package init(revision: Revision, number: UInt32) {
         self.revision = revision
         self.number = number
     }
+    package var description: String { "\(revision.rawValue).\(number)" }
     package static func < (a: Self, b: Self) -> Bool {
         (a.revision.rawValue, a.number) < (b.revision.rawValue, b.number)
     }

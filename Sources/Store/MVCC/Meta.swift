@@ -9,7 +9,7 @@ package struct MetaName: Hashable, Sendable, ExpressibleByStringLiteral {
     package init(bytes: [UInt8]) { self.bytes = bytes }
     package init(stringLiteral text: String) { bytes = Array(text.utf8) }
 
-    /// The first byte of these names. The state's own row begins with zero.
+    /// The first byte of these names. The state's own row begins with zero, and the index's pieces with two.
     private static let marker: UInt8 = 1
 
     /// The value's key in the table, for code that fills an engine row by row.
@@ -73,15 +73,18 @@ struct StateRow: Equatable {
     /// The lease clock after the last lease command.
     var leaseClock = LeaseTime.zero
     var runningHash = RunningHash()
+    var checkpoint = IndexCheckpoint()
+    var format = formatVersion
 
     static let rowKey: [UInt8] = [0]
     /// The format version of all tables of the state. Increase it if older versions could not read them.
-    static let formatVersion: UInt8 = 4
-    /// How many numbers a row of each version has. Version 1 had no leases, 2 no running hash, 3 no authors.
-    private static let numbersOfVersions: [UInt8: Int] = [1: 5, 2: 6, 3: 8, 4: 8]
+    static let formatVersion: UInt8 = 5
+    /// How many numbers a row of each version has. Version 1 had no leases, 2 no running hash, 3 no authors,
+    /// 4 no index.
+    private static let numbersOfVersions: [UInt8: Int] = [1: 5, 2: 6, 3: 8, 4: 8, 5: 11]
 
     func encode() -> [UInt8] {
-        var writer = ByteWriter(reservingCapacity: 1 + 8 * 8 + 4)
+        var writer = ByteWriter(reservingCapacity: 1 + 11 * 8 + 4)
         writer.write(Self.formatVersion)
         writer.write(applied.index)
         writer.write(applied.term)
@@ -91,6 +94,9 @@ struct StateRow: Equatable {
         writer.write(leaseClock.rawValue)
         writer.write(UInt64(runningHash.value))
         writer.write(runningHash.since)
+        writer.write(UInt64(checkpoint.revision))
+        writer.write(UInt64(checkpoint.pieceCount))
+        writer.write(UInt64(checkpoint.laterChanges))
         writer.write(CRC32C.checksum(writer.bytes))
         return writer.finish()
     }
@@ -105,6 +111,7 @@ struct StateRow: Equatable {
             throw .corrupt("meta: the checksum of the state's row is wrong")
         }
         guard let numbers = Self.numbersOfVersions[format] else { throw .unknownFormat(format) }
+        self.format = format
         let end = 1 + 8 * numbers
         guard bytes.count == end + 4 else { throw .corrupt("meta: the state's row has \(bytes.count) bytes") }
         try unsafe withBytes(bytes) { raw throws(StateError) in
@@ -120,9 +127,15 @@ struct StateRow: Equatable {
                 numbers > 6
                 ? RunningHash(value: UInt32(truncatingIfNeeded: number(6)), since: number(7))
                 : RunningHash(value: 0, since: applied.index)
+            if numbers > 8 {
+                checkpoint = IndexCheckpoint(
+                    revision: Int64(clamping: number(8)), pieceCount: Int(clamping: number(9)),
+                    laterChanges: Int(clamping: number(10)))
+            }
         }
         guard revision >= .first, compactRevision >= .neverCompacted, compactRevision <= revision,
-            finishedCompactRevision >= .neverCompacted, finishedCompactRevision <= compactRevision
+            finishedCompactRevision >= .neverCompacted, finishedCompactRevision <= compactRevision,
+            checkpoint.revision <= revision.rawValue
         else { throw .corrupt("meta: the state's row contradicts itself") }
     }
 }

@@ -38,7 +38,10 @@ package struct RangeQuery: Hashable, Sendable {
 
     package init(_ range: KeyRange) { self.range = range }
 
-    var hasFilters: Bool {
+    /// Whether the answer has the pairs in the ascending order of their keys.
+    package var isInKeyOrder: Bool { sortTarget == .key && sortOrder != .descending }
+
+    package var hasFilters: Bool {
         minModRevision.rawValue != 0 || maxModRevision.rawValue != 0 || minCreateRevision.rawValue != 0
             || maxCreateRevision.rawValue != 0
     }
@@ -121,7 +124,7 @@ package struct Comparison: Hashable, Sendable {
 }
 
 /// One step of a transaction.
-package indirect enum Operation: Hashable, Sendable {
+package enum Operation: Hashable, Sendable {
     case range(RangeQuery)
     case put(PutOperation)
     case delete(DeleteOperation)

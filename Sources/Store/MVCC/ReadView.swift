@@ -3,6 +3,7 @@ internal import StorageEngine
 /// The state at one moment. It never changes, any thread may read it, and a copy costs only a few references.
 package struct ReadView: Sendable {
     let layers: LayeredView
+    let index: KeyIndex
     /// The store's revision, which answers include.
     package let revision: Revision
     /// Older revisions cannot be read.
@@ -16,22 +17,9 @@ package struct ReadView: Sendable {
     /// The hash of all changes up to ``applied``.
     package let runningHash: RunningHash
 
-    init(
-        layers: LayeredView, revision: Revision, compactRevision: Revision, finishedCompactRevision: Revision,
-        applied: LogPosition, leaseClock: LeaseTime, runningHash: RunningHash
-    ) {
-        self.layers = layers
-        self.revision = revision
-        self.compactRevision = compactRevision
-        self.finishedCompactRevision = finishedCompactRevision
-        self.applied = applied
-        self.leaseClock = leaseClock
-        self.runningHash = runningHash
-    }
-
     var reader: VersionReader {
         VersionReader(
-            cursor: layers.makeCursor(.versions), revision: revision.rawValue, compactRevision: compactRevision.rawValue
+            index, layers, revision: revision.rawValue, compactRevision: compactRevision.rawValue
         )
     }
 
@@ -42,6 +30,9 @@ package struct ReadView: Sendable {
     }
 
     package func range(_ query: RangeQuery) throws(ReadError) -> RangeAnswer { try reader.range(query) }
+
+    /// The number of keys in a range now. It costs about as much as reading one of them.
+    package func count(_ range: KeyRange) -> Int { index.count(range, at: revision.rawValue) }
 
     /// Runs a transaction that only reads (``Transaction/isReadOnly``).
     package func evaluate(_ transaction: Transaction) throws(ReadError) -> TransactionAnswer {
@@ -65,7 +56,7 @@ package struct ReadView: Sendable {
         guard at <= self.revision else { throw .futureRevision }
         let compactRevision = max(self.compactRevision, compaction)
         guard at >= compactRevision else { throw .compacted }
-        return HashScan(layers: layers, revision: at, head: self.revision, compactRevision: compactRevision)
+        return HashScan(view: self, revision: at, compactRevision: compactRevision)
     }
 
     /// Computes the same hash at once. It blocks the thread until the whole state was read.
@@ -126,22 +117,15 @@ extension ReadView {
 
     // MARK: Pairs
 
-    /// Passes the pairs of a range to `body`, in the order of the keys, until `body` returns false. (``range(_:)``
-    /// always counts all keys of the range, even if it returns only a few.)
+    /// Passes the pairs of a range to `body`, in the order of the keys, until `body` returns false.
     package func forEachPair(
         in range: KeyRange, at revision: Revision = .latest, _ body: (BorrowedKeyValue) -> Bool
     ) throws(ReadError) {
         let reader = reader
-        var query = RangeQuery(range)
-        query.revision = revision
-        if let error = reader.rangeError(query) { throw .request(error) }
-        var scratch = ByteScratch(capacity: 0)
+        let revision = try reader.readable(revision)
         do throws(StateError) {
-            try reader.scan(range, at: revision.rawValue > 0 ? revision.rawValue : self.revision.rawValue) {
-                row throws(StateError) in
-                let content = try row.content
-                let key = try unsafe VersionKey.userKey(row.key, row.prefixCount, scratch: &scratch)
-                return unsafe body(BorrowedKeyValue(key: key, revision: row.revision, content: content))
+            try unsafe reader.scan(range, at: revision) { key, version throws(StateError) in
+                body(try unsafe reader.pair(key, version))
             }
         } catch {
             throw .state(error)

@@ -16,22 +16,29 @@ extension State {
     // MARK: Commands
 
     mutating func apply(_ put: PutOperation, wantsAnswer: Bool) throws(StateError) -> Outcome.Result {
-        let flags = put.flags
-        return try unsafe withBytes(put.key) { key throws(StateError) in
-            try unsafe withBytes(put.value) { value throws(StateError) in
-                try unsafe apply(key, value, lease: put.lease, flags: flags, wantsAnswer: wantsAnswer)
-            }
+        try put.withBorrowed { put throws(StateError) in
+            try unsafe apply(put, over: newest(put.key), wantsAnswer: wantsAnswer)
         }
     }
 
-    mutating func apply(
-        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, lease: LeaseID, flags: CommandCodec.PutFlags,
-        wantsAnswer: Bool
+    /// Most commands are puts. Their key and value are copied directly from the record to the rows.
+    /// - Returns: nil if the key does not have the expected revision. Then nothing has changed.
+    mutating func apply(_ put: CommandCodec.BorrowedPut, wantsAnswer: Bool) throws(StateError) -> Outcome.Result? {
+        let found = unsafe newest(put.key)
+        guard let expected = put.expectedRevision else { return try apply(put, over: found, wantsAnswer: wantsAnswer) }
+        guard expected == found?.change.revision ?? 0 else { return nil }
+        let result = try apply(put, over: found, wantsAnswer: wantsAnswer)
+        guard case .put(let answer) = result else { return result }
+        return .transaction(TransactionAnswer(revision: answer.revision, succeeded: true, answers: [.put(answer)]))
+    }
+
+    private mutating func apply(
+        _ put: CommandCodec.BorrowedPut, over found: IndexedVersion?, wantsAnswer: Bool
     ) throws(StateError) -> Outcome.Result {
-        if lease != .none, !leases.contains(lease) { return .failed(.leaseNotFound) }
+        if put.lease != .none, !leases.contains(put.lease) { return .failed(.leaseNotFound) }
+        if found == nil, !put.flags.isDisjoint(with: [.ignoreValue, .ignoreLease]) { return .failed(.keyNotFound) }
         var writing = Writing(begin: row.revision)
-        let answer = try unsafe put(key, value, lease: lease, flags: flags, wantsAnswer: wantsAnswer, in: &writing)
-        guard let answer else { return .failed(.keyNotFound) }
+        let answer = try self.put(put, over: found, wantsAnswer: wantsAnswer, in: &writing)
         finish(writing)
         return .put(answer)
     }
@@ -65,7 +72,7 @@ extension State {
     mutating func apply(_ compaction: Compaction) -> Outcome.Result {
         if compaction.revision <= row.compactRevision { return .failed(.compacted) }
         if compaction.revision > row.revision { return .failed(.futureRevision) }
-        schedule(compactionAt: compaction.revision)
+        row.compactRevision = compaction.revision
         row.runningHash.add(.compaction, UInt64(bitPattern: compaction.revision.rawValue))
         return .compacted
     }
@@ -74,11 +81,17 @@ extension State {
 
     // MARK: Reading
 
+    /// A key's current version, which always has attributes; nil if the key does not exist.
+    func newest(_ key: UnsafeRawBufferPointer) -> IndexedVersion? { unsafe index.version(of: key, at: .max) }
+
+    /// Nil if the key does not exist, and zero if it has no lease.
+    func lease(of key: [UInt8]) -> Int64? { unsafe key.withUnsafeBytes { unsafe newest($0) }?.attributes?.lease }
+
     /// For reads between writes on this thread. Release the reader before the next write, because otherwise the write
     /// would have to copy nodes.
     func reader(at revision: Revision) -> VersionReader {
         VersionReader(
-            cursor: store.view.makeCursor(.versions), revision: revision.rawValue,
+            index, store.view, revision: revision.rawValue,
             compactRevision: (readsWhatIsNotYetRemoved ? row.finishedCompactRevision : row.compactRevision).rawValue)
     }
 
@@ -94,7 +107,9 @@ extension State {
             case .range(let query):
                 answers.append(.range(try range(query, wantsAnswer: wantsAnswer, in: writing)))
             case .put(let put):
-                let answer = try self.put(put, wantsAnswer: wantsAnswer, in: &writing)
+                let answer = try put.withBorrowed { put throws(StateError) in
+                    try unsafe self.put(put, over: newest(put.key), wantsAnswer: wantsAnswer, in: &writing)
+                }
                 answers.append(.put(answer))
             case .delete(let delete):
                 answers.append(.delete(try self.delete(delete, wantsAnswer: wantsAnswer, in: &writing)))
@@ -121,60 +136,38 @@ extension State {
         }
     }
 
-    private mutating func put(
-        _ put: PutOperation, wantsAnswer: Bool, in writing: inout Writing
-    ) throws(StateError) -> PutAnswer {
-        let answer = try unsafe withBytes(put.key) { key throws(StateError) in
-            try unsafe withBytes(put.value) { value throws(StateError) in
-                try unsafe self.put(
-                    key, value, lease: put.lease, flags: put.flags, wantsAnswer: wantsAnswer, in: &writing)
-            }
-        }
-        guard let answer else { preconditionFailure("a checked put of a transaction did not find its key") }
-        return answer
-    }
-
     // MARK: Writes
 
-    /// Writes a new version of a key; nil if the put should keep the value or lease of a key that does not exist.
+    /// Writes a new version of a key. If the put keeps the value or the lease, the key must exist.
     private mutating func put(
-        _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, lease: LeaseID, flags: CommandCodec.PutFlags,
-        wantsAnswer: Bool, in writing: inout Writing
-    ) throws(StateError) -> PutAnswer? {
-        let revision = writing.next.rawValue
-        var record = unsafe VersionRecord(createRevision: revision, version: 1, lease: lease.rawValue, value: value)
+        _ put: CommandCodec.BorrowedPut, over found: IndexedVersion?, wantsAnswer: Bool, in writing: inout Writing
+    ) throws(StateError) -> PutAnswer {
+        let change = IndexedChange(.put, writing.next.rawValue, writing.count)
+        let before = found?.attributes ?? KeyAttributes(createRevision: change.revision)
+        let keepsLease = put.flags.contains(.ignoreLease) || putKeepsLease && put.lease == .none
+        let attributes = KeyAttributes(
+            createRevision: before.createRevision, version: before.version + 1,
+            lease: keepsLease ? before.lease : put.lease.rawValue)
+        let wantsPrevious = wantsAnswer && put.flags.contains(.prevKV)
         var previous: KeyValue?
-        var leaseBefore: Int64 = 0
-        do {
+        if let found, wantsPrevious || put.flags.contains(.ignoreValue) {
             let reader = reader(at: writing.seen)
-            defer { withExtendedLifetime(reader.cursor) {} }
-            if let found = try unsafe reader.find(key, at: .max) {
-                let content = try found.content
-                record.createRevision = content.createRevision
-                record.version = content.version + 1
-                leaseBefore = content.lease
-                if flags.contains(.ignoreLease) { record.lease = content.lease }
-                if putKeepsLease, record.lease == 0 { record.lease = content.lease }
-                if wantsAnswer && flags.contains(.prevKV) {
-                    previous = unsafe KeyValue(BorrowedKeyValue(key: key, revision: found.revision, content: content))
-                }
-                if flags.contains(.ignoreValue) {
-                    unsafe record.value = unsafe content.value
-                    unsafe write(key, record, revision, writing.count)
-                    if record.lease | leaseBefore != 0 {
-                        unsafe moveAttachment(of: key, from: leaseBefore, to: record.lease)
-                    }
-                    writing.count += 1
-                    return PutAnswer(revision: writing.next, previous: previous)
-                }
-            } else if flags.contains(.ignoreValue) || flags.contains(.ignoreLease) {
-                return nil
-            }
+            defer { withExtendedLifetime(reader) {} }
+            previous = KeyValue(try unsafe reader.pair(put.key, found))
         }
-        unsafe write(key, record, revision, writing.count)
-        if record.lease | leaseBefore != 0 { unsafe moveAttachment(of: key, from: leaseBefore, to: record.lease) }
+        if put.flags.contains(.ignoreValue), let previous {
+            unsafe previous.value.withUnsafeBytes {
+                unsafe write(put.key, change, VersionRecord(attributes: attributes, value: $0))
+            }
+        } else {
+            unsafe write(put.key, change, VersionRecord(attributes: attributes, value: put.value))
+        }
+        if recordsChanges, let found, found.change.revision < change.revision {
+            changes[changes.count - 1].replaced = found.change
+        }
+        unsafe moveAttachment(of: put.key, from: before.lease, to: attributes.lease)
         writing.count += 1
-        return PutAnswer(revision: writing.next, previous: previous)
+        return PutAnswer(revision: writing.next, previous: wantsPrevious ? previous : nil)
     }
 
     private mutating func delete(
@@ -182,112 +175,75 @@ extension State {
     ) throws(StateError) -> DeleteAnswer {
         var keys: [(key: [UInt8], lease: Int64)] = []
         var previous: [KeyValue] = []
-        // If there are no leases, the records of the deleted keys need not be read.
-        let mayBeAttached = !leases.isEmpty
-        var scratch = ByteScratch(capacity: 0)
-        try reader(at: writing.seen).scan(operation.range, at: writing.seen.rawValue) { row throws(StateError) in
-            let key = try unsafe VersionKey.userKey(row.key, row.prefixCount, scratch: &scratch)
-            unsafe keys.append((Array(key), mayBeAttached ? try row.content.lease : 0))
-            if operation.prevKV && wantsAnswer {
-                unsafe previous.append(
-                    KeyValue(BorrowedKeyValue(key: key, revision: row.revision, content: try row.content)))
+        do {
+            let reader = reader(at: writing.seen)
+            try unsafe reader.scan(operation.range, at: writing.seen.rawValue) { key, version throws(StateError) in
+                let wantsPrevious = operation.prevKV && wantsAnswer
+                let pair = try unsafe reader.pair(key, version, withValue: wantsPrevious)
+                unsafe keys.append((Array(key), pair.lease.rawValue))
+                if wantsPrevious { previous.append(KeyValue(pair)) }
+                return true
             }
-            return true
         }
         let deleted = keys.count
-        if mayHaveNotes { keys += try notes(of: keys.map(\.key), besides: operation.range, in: writing) }
-        for (key, lease) in keys {
-            unsafe key.withUnsafeBytes { key in
-                unsafe writeDeletion(key, writing.next.rawValue, writing.count)
-                if lease != 0 { unsafe moveAttachment(of: key, from: lease, to: 0) }
-            }
-            writing.count += 1
-        }
+        if mayHaveNotes { keys += notes(of: keys.map(\.key), besides: operation.range) }
+        for (key, lease) in keys { delete(key, attachedTo: lease, in: &writing) }
         return DeleteAnswer(revision: writing.seen, deleted: Int64(deleted), previous: previous)
     }
 
     /// The notes that belong to deleted keys, and that `range` does not include.
-    private func notes(
-        of keys: [[UInt8]], besides range: KeyRange, in writing: Writing
-    ) throws(StateError) -> [(key: [UInt8], lease: Int64)] {
-        let reader = reader(at: writing.seen)
-        var notes: [(key: [UInt8], lease: Int64)] = []
-        for key in keys {
+    private func notes(of keys: [[UInt8]], besides range: KeyRange) -> [(key: [UInt8], lease: Int64)] {
+        keys.compactMap { key in
             let note = KeyRange.notesPrefix + key
-            guard !range.contains(note) else { continue }
-            let lease = try unsafe withBytes(note) { note throws(StateError) in
-                try unsafe reader.find(note, at: .max)?.content.lease
-            }
-            if let lease { notes.append((note, lease)) }
+            return range.contains(note) ? nil : lease(of: note).map { (note, $0) }
         }
-        return notes
     }
 
-    /// Writes the rows of one put. They are built in one piece of memory, and copied from there to the store.
-    private mutating func write(
-        _ key: UnsafeRawBufferPointer, _ record: VersionRecord, _ revision: Int64, _ number: UInt32
-    ) {
-        let recordCount = unsafe VersionRecord.count(
-            createRevision: record.createRevision, version: record.version, lease: record.lease,
-            valueCount: record.value.count)
+    mutating func delete(_ key: [UInt8], attachedTo lease: Int64, in writing: inout Writing) {
+        unsafe key.withUnsafeBytes { key in
+            unsafe write(key, IndexedChange(.delete, writing.next.rawValue, writing.count), VersionRecord())
+            unsafe moveAttachment(of: key, from: lease, to: 0)
+        }
+        writing.count += 1
+    }
+
+    /// Appends a change to both tables, and adds it to the index.
+    mutating func write(_ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ record: VersionRecord) {
         if unsafe key.first == KeyRange.notesPrefix[0] { mayHaveNotes = true }
-        unsafe write(key, .put, revision, number, recordCount: recordCount) { row, place in
-            unsafe record.store(row: row, at: place)
+        unsafe index.add(key, change, record.attributes)
+        row.checkpoint.laterChanges += 1
+        housekeeping.owedChanges += 1
+        let name = author.name
+        unsafe name.withUnsafeBytes { author in
+            let listed = unsafe RevisionRow(change: change, attributes: record.attributes, author: author, key: key)
+            let (recordCount, listedCount) = (record.byteCount(as: change.kind), listed.valueCount)
+            RevisionRow.withKey(change.id) { rowKey in
+                let place = unsafe store.reserve(.versions, key: rowKey, valueCount: recordCount)
+                // The record's checksum covers the key and the whole version.
+                row.runningHash.add(UInt64(unsafe record.store(of: key, change, in: place)))
+                unsafe listed.storeValue(
+                    for: rowKey, in: store.reserve(.revisions, key: rowKey, valueCount: listedCount))
+            }
+            noteWritten(bytes: 2 * RevisionRow.keyBytes + recordCount + listedCount)
         }
         guard recordsChanges else { return }
-        unsafe changes.append(
-            Change(
-                kind: .put, id: ChangeID(revision: Revision(revision), number: number),
-                keyValue: KeyValue(BorrowedKeyValue(key: key, revision: revision, content: record))))
-    }
-
-    mutating func writeDeletion(_ key: UnsafeRawBufferPointer, _ revision: Int64, _ number: UInt32) {
-        unsafe write(key, .delete, revision, number, recordCount: VersionRecord.deletionCount) { row, place in
-            unsafe VersionRecord.storeDeletion(row: row, at: place)
-        }
-        guard recordsChanges else { return }
-        let none = unsafe VersionRecord(
-            createRevision: 0, version: 0, lease: 0, value: UnsafeRawBufferPointer(start: nil, count: 0))
-        unsafe changes.append(
-            Change(
-                kind: .delete, id: ChangeID(revision: Revision(revision), number: number),
-                keyValue: KeyValue(BorrowedKeyValue(key: key, revision: revision, content: none))))
-    }
-
-    private mutating func write(
-        _ key: UnsafeRawBufferPointer, _ kind: Change.Kind, _ revision: Int64, _ number: UInt32, recordCount: Int,
-        storeRecord: (_ row: UnsafeRawBufferPointer, _ place: UnsafeMutableRawPointer) -> Void
-    ) {
-        let rowCount = unsafe VersionKey.prefixCount(key) + VersionKey.changeBytes
-        let entryCount = unsafe RevisionRow.valueCount(key, by: author)
-        let count = rowCount + recordCount + RevisionRow.keyBytes + entryCount
-        noteWritten(bytes: count)
-        unsafe withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { buffer in
-            let base = buffer.baseAddress!
-            unsafe VersionKey.storeChange(revision, number, at: VersionKey.storePrefix(key, at: base))
-            let row = unsafe UnsafeRawBufferPointer(start: base, count: rowCount)
-            unsafe storeRecord(row, base + rowCount)
-            // The record's checksum covers the key and the whole version.
-            self.row.runningHash.add(
-                UInt64(unsafe UnsafeRawPointer(base + rowCount).loadUnaligned(as: UInt32.self).littleEndian))
-            unsafe store.put(
-                .versions, key: row, value: UnsafeRawBufferPointer(start: base + rowCount, count: recordCount))
-            let entry = unsafe base + rowCount + recordCount
-            unsafe RevisionRow.storeKey(revision, number, at: entry)
-            unsafe RevisionRow.storeValue(kind, key, by: author, at: entry + RevisionRow.keyBytes)
-            unsafe store.put(
-                .revisions, key: UnsafeRawBufferPointer(start: entry, count: RevisionRow.keyBytes),
-                value: UnsafeRawBufferPointer(start: entry + RevisionRow.keyBytes, count: entryCount))
-        }
+        changes.append(
+            Change(kind: change.kind, id: change.id, keyValue: unsafe KeyValue(BorrowedKeyValue(key, change, record))))
     }
 }
 
 extension PutOperation {
-    fileprivate var flags: CommandCodec.PutFlags {
+    fileprivate func withBorrowed<R>(
+        _ body: (CommandCodec.BorrowedPut) throws(StateError) -> R
+    ) throws(StateError) -> R {
         var flags: CommandCodec.PutFlags = []
         if prevKV { flags.insert(.prevKV) }
         if ignoreValue { flags.insert(.ignoreValue) }
         if ignoreLease { flags.insert(.ignoreLease) }
-        return flags
+        return try unsafe withBytes(key) { key throws(StateError) in
+            try unsafe withBytes(value) { value throws(StateError) in
+                try unsafe body(CommandCodec.BorrowedPut(key: key, value: value, lease: lease, flags: flags))
+            }
+        }
     }
 }

@@ -2,65 +2,42 @@ internal import ByteCodec
 internal import StorageEngine
 
 extension State {
-    /// Verifies every row of the keys' tables: the checksum and revision of each version, and that both tables have the
-    /// same changes. It also verifies the leases, and that their attachments match the keys. Use it for a state that
-    /// was just opened.
-    ///
-    /// Reads detect a damaged row only if they find it. If a row's own key is damaged, a read would return an older
-    /// version or nothing. This check detects that, because the row's checksum covers its key, and the other table
-    /// still has the change. So it finds every single wrong bit in either table.
-    ///
-    /// It needs two sequential scans, which take 0.6 us in total for a version of 256 bytes.
+    /// Verifies every row of the keys' tables, and that both tables and the index have the same changes. It also
+    /// verifies the leases, and that their attachments match the keys. Use it for a state that was just opened.
     /// - Returns: the number of live keys.
     @discardableResult
     package func check() throws(StateError) -> Int {
         let view = store.view
-        var versions = ChangeSum()
-        var revisions = ChangeSum()
-        var attached = ChangeSum()
-        var liveCount = 0
-        var scratch = ByteScratch()
-        var lastPrefix = ByteScratch()
-        let rows = view.makeCursor(.versions)
-        var more = rows.first()
-        while more {
-            let row = unsafe rows.key
-            let record = unsafe rows.value
-            let prefixCount = try unsafe VersionKey.checkedPrefixCount(row)
-            let revision = unsafe VersionKey.revision(row, prefixCount)
-            guard revision <= self.row.revision.rawValue else {
-                throw unsafe VersionKey.tooNew(row, revision, head: self.row.revision.rawValue)
+        let compaction = row.compactRevision.rawValue
+        var (stored, indexed, attached) = (ChangeSum(), ChangeSum(), ChangeSum())
+        var changes = RevisionCursor(view)
+        let records = view.makeCursor(.versions)
+        var hasRecord = records.first()
+        while let row = try changes.next() {
+            guard hasRecord else { throw .corrupt("versions: no row for change \(row.change.id)") }
+            try unsafe row.verify(version: records.key, records.value)
+            if unsafe row.change.revision >= compaction || index.keeps(row.change, of: row.key, compactedAt: compaction)
+            {
+                unsafe stored.add(row.change.kind, row.change.revision, row.change.number, row.key)
             }
-            let isDeletion = try unsafe VersionRecord.isDeletion(row: row, record)
-            let lease = try isDeletion ? 0 : unsafe VersionRecord(row: row, record).lease
-            let key = try unsafe VersionKey.userKey(row, prefixCount, scratch: &scratch)
-            unsafe versions.add(
-                isDeletion ? .delete : .put, revision, VersionKey.number(row, prefixCount), key)
-            // The newest version of a key comes first. It names the lease of the key.
-            let prefix = unsafe UnsafeRawBufferPointer(rebasing: row[..<prefixCount])
-            if unsafe !haveEqualBytes(prefix, lastPrefix.bytes) {
-                unsafe lastPrefix.assign(prefix)
-                if !isDeletion { liveCount += 1 }
-                if lease != 0 { unsafe attached.add(lease, key) }
+            hasRecord = records.next()
+        }
+        guard !hasRecord else { throw .corrupt("versions has more rows than revisions") }
+        try unsafe index.forEachKey(in: .from([])) { key, page, place in
+            for change in page.changes[page.history(place, compactedAt: compaction)] {
+                unsafe indexed.add(change.kind, change.revision, change.number, key)
             }
-            more = rows.next()
+            let lease = page.attributes[place].lease
+            if lease != 0 { unsafe attached.add(lease, key) }
+            return true
         }
-        let changes = view.makeCursor(.revisions)
-        more = changes.first()
-        while more {
-            let change = try unsafe RevisionRow.change(changes.key)
-            let content = try unsafe RevisionRow.content(changes.value)
-            _ = try unsafe RevisionRow.author(changes.value)
-            unsafe revisions.add(content.kind, change.revision.rawValue, change.number, content.key)
-            more = changes.next()
-        }
-        guard versions == revisions else {
+        guard stored == indexed else {
             throw .corrupt(
-                "the tables do not hold the same changes: versions has \(versions.count), revisions "
-                    + "\(revisions.count)" + (versions.count == revisions.count ? " others" : ""))
+                "the tables have \(stored.count) changes, and the index \(indexed.count)"
+                    + (stored.count == indexed.count ? " others" : ""))
         }
         try checkLeases(attached)
-        return liveCount
+        return index.count(.from([]), at: row.revision.rawValue)
     }
 
     /// Checks that the table `leases` has the leases that were loaded, and the attachments that the newest versions

@@ -142,11 +142,7 @@ extension State {
         let keys = try attachedKeys(lease.id)
         var writing = Writing(begin: row.revision)
         for key in leavesLeaseKeyBehind && keys.count > 1 ? keys.dropLast() : keys[...] {
-            unsafe key.withUnsafeBytes { key in
-                unsafe writeDeletion(key, writing.next.rawValue, writing.count)
-                unsafe moveAttachment(of: key, from: lease.id.rawValue, to: 0)
-            }
-            writing.count += 1
+            delete(key, attachedTo: lease.id.rawValue, in: &writing)
             if leaseKeysInTwoRevisions, writing.begin == row.revision, writing.count * 2 >= keys.count {
                 finish(writing)
                 writing = Writing(begin: row.revision)
@@ -166,12 +162,8 @@ extension State {
     /// deleted.
     private func attachedKeys(_ id: LeaseID) throws(StateError) -> [[UInt8]] {
         let keys = try LeaseRow.keys(of: id, in: store.view)
-        guard !keys.isEmpty else { return [] }
-        let reader = reader(at: row.revision)
         for key in keys {
-            let lease = try unsafe withBytes(key) { key throws(StateError) -> Int64? in
-                try unsafe reader.find(key, at: .max)?.content.lease
-            }
+            let lease = lease(of: key)
             guard lease == id.rawValue else {
                 throw .corrupt(
                     "leases: key \(unsafe withBytes(key) { unsafe hex($0) }) is attached to lease \(id.rawValue), and "

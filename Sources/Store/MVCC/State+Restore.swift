@@ -1,57 +1,25 @@
-internal import StorageEngine
-
 /// Copies the content of another store, row by row and in the order of the revisions, into the first state of a new
 /// cluster. The collected rows may be flushed in between, as usual (``State/freeze()``).
 ///
 /// The rows themselves are not verified here. Call ``State/check()`` at the end.
 extension State {
     /// Adds a change. For a deletion, the pair has only the key.
-    ///
-    /// Changes come in the order of the revisions, which is not the order of the table `versions`. So the row for that
-    /// table is passed to `version`. Sort these rows, and then add them with ``adoptVersion(_:_:_:)``.
-    package mutating func adopt(
-        _ kind: Change.Kind, _ id: ChangeID, _ pair: BorrowedKeyValue,
-        _ version: (_ row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) throws -> Void
-    ) throws {
-        row.revision = max(row.revision, id.revision)
-        RevisionRow.withKey(id) { key in
-            unsafe withUnsafeTemporaryAllocation(byteCount: RevisionRow.valueCount(pair.key), alignment: 8) { value in
-                unsafe RevisionRow.storeValue(kind, pair.key, at: value.baseAddress!)
-                unsafe store.put(.revisions, key: key, value: UnsafeRawBufferPointer(value))
-            }
-        }
-        try unsafe VersionKey.withPrefix(pair.key) { row, prefixCount in
-            unsafe VersionKey.storeChange(id.revision.rawValue, id.number, at: row.baseAddress! + prefixCount)
-            let record =
-                kind == .delete
-                ? nil
-                : unsafe VersionRecord(
-                    createRevision: pair.createRevision.rawValue, version: pair.version, lease: pair.lease.rawValue,
-                    value: pair.value)
-            return unsafe Self.withRecord(record, of: UnsafeRawBufferPointer(row)) { record in
-                Result { try unsafe version(UnsafeRawBufferPointer(row), record) }
-            }
-        }.get()
+    package mutating func adopt(_ kind: Change.Kind, _ id: ChangeID, _ pair: BorrowedKeyValue) throws(StateError) {
+        let attributes = KeyAttributes(
+            createRevision: pair.createRevision.rawValue, version: pair.version, lease: pair.lease.rawValue)
+        let record = kind == .put ? unsafe VersionRecord(attributes: attributes, value: pair.value) : VersionRecord()
+        try unsafe adopt(pair.key, IndexedChange(kind, id.revision.rawValue, id.number), record)
     }
 
-    /// Calls `body` with the encoded record. If there is no content, it is the record of a deletion.
-    private static func withRecord<R>(
-        _ record: VersionRecord?, of row: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> R
-    ) -> R {
-        let count =
-            record.map { record in
-                unsafe VersionRecord.count(
-                    createRevision: record.createRevision, version: record.version, lease: record.lease,
-                    valueCount: record.value.count)
-            } ?? VersionRecord.deletionCount
-        return unsafe withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { buffer in
-            if let record {
-                unsafe record.store(row: row, at: buffer.baseAddress!)
-            } else {
-                unsafe VersionRecord.storeDeletion(row: row, at: buffer.baseAddress!)
-            }
-            return unsafe body(UnsafeRawBufferPointer(buffer))
+    mutating func adopt(
+        _ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ record: VersionRecord
+    ) throws(StateError) {
+        let last = unsafe index.withPage(of: key) { page, place in page.changes[page.history(place)].last }
+        guard change.id.revision >= row.revision, last.map({ $0.id < change.id }) ?? true else {
+            throw .corrupt("change \(change.id) is out of order")
         }
+        row.revision = change.id.revision
+        unsafe write(key, change, record)
     }
 
     /// Adds a lease with its remaining time. The lease clock starts now.
@@ -74,47 +42,28 @@ extension State {
         row.revision = max(row.revision, newest, row.compactRevision)
     }
 
-    /// What ``adoptVersion(_:_:_:)`` must remember about the rows before.
-    package struct AdoptedVersions: ~Copyable {
-        fileprivate var prefix = ByteScratch()
-        /// How many keys had a lease that does not exist.
-        package fileprivate(set) var looseCount = 0
-
-        package init() {}
-    }
-
-    /// Adds a row of the table `versions`. Call it in the order of the table, after all leases were added.
+    /// Attaches the keys to their leases, after all changes and leases were added.
     ///
-    /// The newest version of a key comes first, and its lease gets the key. If that lease does not exist, the key loses
-    /// it: in the original store, the key would have stayed forever.
-    package mutating func adoptVersion(
-        _ row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer, _ before: inout AdoptedVersions
-    ) throws(StateError) {
-        let prefixCount = try unsafe VersionKey.checkedPrefixCount(row)
-        let prefix = unsafe UnsafeRawBufferPointer(rebasing: row[..<prefixCount])
-        let isNewest = unsafe !haveEqualBytes(prefix, before.prefix.bytes)
-        guard isNewest, unsafe !(try VersionRecord.isDeletion(row: row, record)) else {
-            if isNewest { unsafe before.prefix.assign(prefix) }
-            return unsafe putVersion(row, record)
-        }
-        unsafe before.prefix.assign(prefix)
-        var content = try unsafe VersionRecord(row: row, record)
-        guard content.lease != 0, !leases.contains(LeaseID(content.lease)) else {
-            if content.lease != 0 {
-                var scratch = ByteScratch()
-                let key = try unsafe VersionKey.userKey(row, prefixCount, scratch: &scratch)
-                unsafe moveAttachment(of: key, from: 0, to: content.lease)
+    /// If a key's lease does not exist, the key loses it: in the original store, the key would have stayed forever.
+    /// - Returns: the number of such keys.
+    package mutating func attachAdoptedKeys() throws(StateError) -> Int {
+        let reader = reader(at: row.revision)
+        var looseCount = 0
+        try unsafe reader.scan(.from([]), at: reader.revision) { key, version throws(StateError) in
+            guard let lease = version.attributes?.lease, lease != 0 else { return true }
+            if leases.contains(LeaseID(lease)) {
+                unsafe moveAttachment(of: key, from: 0, to: lease)
+                return true
             }
-            return unsafe putVersion(row, record)
+            var record = try unsafe reader.record(key, version.change)
+            record.attributes.lease = 0
+            unsafe write(key, version.change, record)
+            // That has replaced a change, and not added one.
+            row.checkpoint.laterChanges -= 1
+            looseCount += 1
+            return true
         }
-        content.lease = 0
-        before.looseCount += 1
-        unsafe Self.withRecord(content, of: row) { unsafe putVersion(row, $0) }
-    }
-
-    private mutating func putVersion(_ row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) {
-        self.row.runningHash.add(UInt64(unsafe record.loadUnaligned(as: UInt32.self).littleEndian))
-        unsafe store.put(.versions, key: row, value: record)
+        return looseCount
     }
 
     // MARK: The new cluster's beginning

@@ -10,9 +10,12 @@ package import StorageEngine
 /// If this member's data is damaged, the state throws a ``StateError``, and from then on it only throws. A command may
 /// be applied in part in memory, so nothing more is read or flushed, and the member stops. Its engine still has the
 /// last complete batch.
+///
+/// Copies share their index of keys, so only one of them may go on to change keys.
 package struct State: Sendable {
     var store: LayeredStore
     var row: StateRow
+    var index: KeyIndex
     /// The content of `row` when it was last written to the store.
     private var writtenRow: StateRow?
     var leases = LeaseDirectory()
@@ -27,8 +30,7 @@ package struct State: Sendable {
     package private(set) var writtenBytes: UInt64 = 0
     /// How much an engine stores in addition to the bytes of a version's two rows.
     private static let rowOverheadBytes = 24
-    /// Where the removal of compacted rows continues; nil to begin where the last one ended.
-    var compactionPlace: ChangeID?
+    var housekeeping = Housekeeping()
     /// Why the state can no longer be used.
     var failure: StateError?
 
@@ -41,11 +43,12 @@ package struct State: Sendable {
     #endif
 
     /// Opens the state in the store. An empty store is the state before the first log entry.
-    package init(store: LayeredStore) throws(StateError) {
+    package init(store: LayeredStore, limits: IndexLimits = .standard) throws(StateError) {
         self.store = store
         let view = store.view
         if let bytes = view.value(.meta, StateRow.rowKey) {
             row = try StateRow(decoding: bytes)
+            precondition(row.format == StateRow.formatVersion, "a state of an older format was not migrated")
             writtenRow = row
         } else {
             for table in Table.allCases where view.makeCursor(table).first() {
@@ -61,26 +64,27 @@ package struct State: Sendable {
                     "revisions: \(newest.revision.rawValue) is newer than the state's \(row.revision.rawValue)")
             }
         }
+        index = try row.checkpoint.load(from: view, limits: limits)
+        if needsCompaction { housekeeping.removal = Housekeeping.Removal(target: row.compactRevision, spans: nil) }
         var leases = LeaseDirectory()
         try LeaseRow.forEachLease(in: view) { leases.set($0) }
         self.leases = leases
         if let row = try MetaName.value(AlarmDirectory.rowName, view) { alarms = try AlarmDirectory(decoding: row) }
         authorization = try Authorization(view)
-        var hasNotes = false
-        try reader(at: row.revision).scan(KeyRange(key: KeyRange.notesPrefix, end: .fromKey), at: .max) { _ in
-            hasNotes = true
-            return false
-        }
-        mayHaveNotes = hasNotes
+        mayHaveNotes = index.count(.from(KeyRange.notesPrefix), at: row.revision.rawValue) > 0
     }
 
     // MARK: Position
 
     package var applied: LogPosition { row.applied }
+    /// For use after every entry. A class would copy its whole state to call a getter, but not a mutating method.
+    package mutating func progress() -> (applied: LogPosition, runningHash: RunningHash) {
+        (row.applied, row.runningHash)
+    }
     package var revision: Revision { row.revision }
     package var runningHash: RunningHash { row.runningHash }
     package var compactRevision: Revision { row.compactRevision }
-    /// ``compactStep(maxRows:)`` has removed rows up to this revision.
+    /// ``housekeepingStep(maxRows:)`` has removed rows up to this revision.
     package var finishedCompactRevision: Revision { row.finishedCompactRevision }
 
     /// The current state, for any thread. It costs O(1); later writes copy the few nodes that they change.
@@ -88,7 +92,7 @@ package struct State: Sendable {
         get throws(StateError) {
             if let failure { throw failure }
             return ReadView(
-                layers: store.view, revision: row.revision, compactRevision: row.compactRevision,
+                layers: store.view, index: index, revision: row.revision, compactRevision: row.compactRevision,
                 finishedCompactRevision: row.finishedCompactRevision, applied: row.applied, leaseClock: row.leaseClock,
                 runningHash: row.runningHash)
         }
@@ -146,18 +150,10 @@ package struct State: Sendable {
     ) throws(StateError) -> Outcome {
         if let failure { throw failure }
         do throws(StateError) {
-            guard let put = try unsafe CommandCodec.decodeIfPut(record) else {
-                return try unsafe apply(CommandCodec.decode(record), at: position, wantsAnswer: wantsAnswer)
-            }
-            // Most commands are puts. Their key and value are copied directly from the record to the rows.
+            guard let put = try unsafe CommandCodec.decodeIfPut(record), !alarms.isAnyRaised,
+                let result = try apply(put, wantsAnswer: wantsAnswer)
+            else { return try unsafe apply(CommandCodec.decode(record), at: position, wantsAnswer: wantsAnswer) }
             checkOrder(position)
-            let result: Outcome.Result
-            if alarms.isAnyRaised, let refusal = alarms.growthRefusal {
-                result = .failed(refusal)
-            } else {
-                result = try unsafe apply(
-                    put.key, put.value, lease: put.lease, flags: put.flags, wantsAnswer: wantsAnswer)
-            }
             row.applied = position
             return Outcome(result, revision: row.revision)
         } catch {

@@ -14,11 +14,6 @@ package struct StateScrub: Sendable {
 
     package init() {}
 
-    /// Whether a row of the table `versions` matches its checksum.
-    package static func isVersionIntact(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
-        unsafe VersionRecord.isIntact(row: key, value)
-    }
-
     /// Verifies the next rows.
     /// - Returns: false if all rows are verified.
     package mutating func step(in view: ReadView, bytes: Int = 1 << 20) throws(StateError) -> Bool {
@@ -26,7 +21,7 @@ package struct StateScrub: Sendable {
         let rows = view.layers.makeCursor(table)
         var more = unsafe withBytes(place) { unsafe rows.seek($0) }
         var previous = ByteScratch()
-        var scratch = ByteScratch()
+        let counterparts = view.layers.makeCursor(table == .versions ? .revisions : .versions)
         var budget = bytes
         while more {
             let (key, value) = unsafe (rows.key, rows.value)
@@ -38,10 +33,15 @@ package struct StateScrub: Sendable {
                 return true
             }
             switch table {
-            case .versions: try unsafe Self.verify(version: key, value, view.layers, &scratch)
-            case .revisions: try unsafe Self.verify(change: key, value, view.layers)
+            case .versions, .revisions:
+                guard unsafe counterparts.find(key) else {
+                    throw .corrupt(unsafe "\(table): the other table has no row \(hex(key))")
+                }
+                if table == .versions { try unsafe RevisionRow(key, counterparts.value).verify(version: key, value) }
             case .leases: _ = try unsafe LeaseRow.content(key, value)
             case .meta where unsafe key.elementsEqual(StateRow.rowKey): _ = try unsafe StateRow(decoding: Array(value))
+            case .meta where unsafe key.first == IndexCheckpoint.marker:
+                _ = try unsafe IndexCheckpoint.content(ofPiece: key, value)
             case .meta: _ = try unsafe MetaName(bytes: Array(key.dropFirst())).value(ofRow: Array(value))
             case .auth: break
             }
@@ -53,41 +53,5 @@ package struct StateScrub: Sendable {
         tables.removeFirst()
         place = []
         return !tables.isEmpty
-    }
-
-    private static func verify(
-        version row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer, _ layers: LayeredView,
-        _ scratch: inout ByteScratch
-    ) throws(StateError) {
-        try unsafe VersionRecord.verify(row: row, record)
-        let prefixCount = try unsafe VersionKey.checkedPrefixCount(row)
-        let key = try unsafe VersionKey.userKey(row, prefixCount, scratch: &scratch)
-        let kind: Change.Kind = try unsafe VersionRecord.isDeletion(row: row, record) ? .delete : .put
-        let change = unsafe ChangeID(
-            revision: Revision(VersionKey.revision(row, prefixCount)), number: VersionKey.number(row, prefixCount))
-        let isListed: Result<Bool, StateError> = unsafe RevisionRow.withKey(change) { changeKey in
-            unsafe layers.withValue(.revisions, changeKey) { value in
-                Result { () throws(StateError) in
-                    guard let value = unsafe value else { return false }
-                    let listed = try unsafe RevisionRow.content(value)
-                    return unsafe listed.kind == kind && haveEqualBytes(listed.key, key)
-                }
-            }
-        }
-        guard try isListed.get() else { throw .corrupt(unsafe "revisions: no change for version \(hex(row))") }
-    }
-
-    private static func verify(
-        change row: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, _ layers: LayeredView
-    ) throws(StateError) {
-        let change = try unsafe RevisionRow.change(row)
-        _ = try unsafe RevisionRow.author(value)
-        let hasVersion = try unsafe VersionKey.withPrefix(RevisionRow.content(value).key) { key, prefixCount in
-            unsafe VersionKey.storeChange(change.revision.rawValue, change.number, at: key.baseAddress! + prefixCount)
-            return unsafe layers.withValue(.versions, UnsafeRawBufferPointer(key)) { unsafe $0 != nil }
-        }
-        guard hasVersion else {
-            throw .corrupt("versions: no row for change \(change.revision.rawValue).\(change.number)")
-        }
     }
 }

@@ -12,10 +12,17 @@ extension Transaction {
     package func validate(maxOperations: Int = operationsMaxDefault) throws(RequestError) {
         try validateForm(maxOperations: maxOperations, depth: 1)
         // As in etcd, these are checked last. Their number is limited by the other checks.
+        try Self.validateWrites(success)
+        try Self.validateWrites(failure)
+    }
+
+    private static func validateWrites(_ branch: [Operation]) throws(RequestError) {
+        if branch.count <= 1 {
+            // A single operation has nothing to conflict with.
+            guard case .transaction = branch.first else { return }
+        }
         var writes = WriteSet()
-        try writes.collect(success)
-        writes = WriteSet()
-        try writes.collect(failure)
+        try writes.collect(branch)
     }
 
     private func validateForm(maxOperations: Int, depth: Int) throws(RequestError) {

@@ -20,9 +20,10 @@ extension VersionReader {
     private func holds(_ comparison: Comparison) throws(StateError) -> Bool {
         var found = false
         var holds = true
-        try scan(comparison.range, at: revision) { row throws(StateError) in
+        let comparesValue = if case .value = comparison.operand { true } else { false }
+        try unsafe scan(comparison.range, at: revision) { key, version throws(StateError) in
             found = true
-            holds = try comparison.holds(row)
+            holds = comparison.holds(try unsafe pair(key, version, withValue: comparesValue))
             return holds
         }
         return found ? holds : comparison.holdsWithoutKey
@@ -51,7 +52,7 @@ extension VersionReader {
                 // the put should keep a value or lease that no longer exists, etcd crashes. Here the error is that the
                 // key does not exist.
                 if cleared.contains(where: { $0.contains(put.key) }) { throw .request(.keyNotFound) }
-                guard try exists(put.key) else { throw .request(.keyNotFound) }
+                guard exists(put.key) else { throw .request(.keyNotFound) }
             case .delete(let delete): cleared.append(delete.range)
             case .transaction(let nested):
                 try check(nested, path: &path, cleared: &cleared, isKnownLease: isKnownLease)
@@ -60,12 +61,8 @@ extension VersionReader {
         }
     }
 
-    private func exists(_ key: [UInt8]) throws(ReadError) -> Bool {
-        do throws(StateError) {
-            return try unsafe withBytes(key) { key throws(StateError) in try unsafe find(key, at: revision) != nil }
-        } catch {
-            throw .state(error)
-        }
+    private func exists(_ key: [UInt8]) -> Bool {
+        unsafe key.withUnsafeBytes { unsafe index.version(of: $0, at: revision) } != nil
     }
 
     private func check(_ query: RangeQuery) throws(ReadError) {
@@ -121,15 +118,14 @@ struct TransactionPath {
 }
 
 extension Comparison {
-    fileprivate func holds(_ row: VersionReader.Row) throws(StateError) -> Bool {
-        let content = try row.content
+    fileprivate func holds(_ pair: BorrowedKeyValue) -> Bool {
         let order: Int =
             switch operand {
-            case .version(let number): compare(content.version, number)
-            case .createRevision(let number): compare(content.createRevision, number)
-            case .modRevision(let number): compare(row.revision, number)
-            case .lease(let number): compare(content.lease, number)
-            case .value(let value): unsafe withBytes(value) { unsafe compareBytes(content.value, $0) }
+            case .version(let number): compare(pair.version, number)
+            case .createRevision(let number): compare(pair.createRevision.rawValue, number)
+            case .modRevision(let number): compare(pair.modRevision.rawValue, number)
+            case .lease(let number): compare(pair.lease.rawValue, number)
+            case .value(let value): unsafe withBytes(value) { unsafe compareBytes(pair.value, $0) }
             case .unrecognized: 0
             }
         return relation.accepts(order)

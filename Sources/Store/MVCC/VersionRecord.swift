@@ -1,113 +1,104 @@
 internal import ByteCodec
 
+/// What a version has besides its key, its revision and its value.
+struct KeyAttributes: Equatable, Sendable {
+    var createRevision: Int64 = 0
+    var version: Int64 = 0
+    var lease: Int64 = 0
+
+    var byteCount: Int {
+        varintLength(UInt64(bitPattern: createRevision)) + varintLength(UInt64(bitPattern: version))
+            + varintLength(UInt64(bitPattern: lease))
+    }
+
+    /// Writes three varints, and returns the address after them.
+    func store(at start: UnsafeMutableRawPointer) -> UnsafeMutableRawPointer {
+        let second = unsafe storeVarint(UInt64(bitPattern: createRevision), at: start)
+        return unsafe storeVarint(UInt64(bitPattern: lease), at: storeVarint(UInt64(bitPattern: version), at: second))
+    }
+}
+
+extension KeyAttributes {
+    init(_ reader: inout ByteReader) throws(DecodingError) {
+        createRevision = Int64(bitPattern: try reader.readVarint())
+        version = Int64(bitPattern: try reader.readVarint())
+        lease = Int64(bitPattern: try reader.readVarint())
+    }
+}
+
 /// The record of one version in the table `versions`.
 ///
-///     CRC-32C (4, little-endian) · kind (1) · create revision, version, lease (varints) · value
+///     CRC-32C (4, little-endian) · kind (1) · attributes · value
 ///
-/// The checksum covers the row's key (the user's key and the change) and everything after the checksum. The record of a
-/// deletion ends after its kind.
+/// The checksum covers the version's name too, so a record is never taken for that of another key or change. The record
+/// of a deletion ends after its kind.
 @safe struct VersionRecord {
-    var createRevision: Int64
-    var version: Int64
-    var lease: Int64
-    var value: UnsafeRawBufferPointer
+    var attributes = KeyAttributes()
+    var value = unsafe UnsafeRawBufferPointer(start: nil, count: 0)
 
-    init(createRevision: Int64, version: Int64, lease: Int64, value: UnsafeRawBufferPointer) {
-        self.createRevision = createRevision
-        self.version = version
-        self.lease = lease
-        unsafe self.value = unsafe value
+    private static let headBytes = SealedRow.checksumBytes + 1
+
+    private static func byte(for kind: Change.Kind) -> UInt8 { kind == .put ? 0x3c : 0xc3 }
+
+    func byteCount(as kind: Change.Kind) -> Int {
+        unsafe Self.headBytes + (kind == .put ? attributes.byteCount + value.count : 0)
     }
 
-    /// The two kinds differ in every bit, so a single wrong bit cannot turn one into the other. So a scan that only
-    /// counts need not read the value to verify the checksum.
-    static let live: UInt8 = 0x3c
-    static let deletion: UInt8 = 0xc3
-    static let kindOffset = 4
-
-    static let deletionCount = kindOffset + 1
-
-    /// The size of a live record in bytes.
-    static func count(createRevision: Int64, version: Int64, lease: Int64, valueCount: Int) -> Int {
-        kindOffset + 1 + varintLength(UInt64(bitPattern: createRevision)) + varintLength(UInt64(bitPattern: version))
-            + varintLength(UInt64(bitPattern: lease)) + valueCount
+    /// Fills ``byteCount(as:)`` bytes.
+    /// - Returns: the checksum.
+    func store(
+        of key: UnsafeRawBufferPointer, _ change: IndexedChange, in bytes: UnsafeMutableRawBufferPointer
+    ) -> UInt32 {
+        unsafe bytes[SealedRow.checksumBytes] = Self.byte(for: change.kind)
+        if change.isPut { _ = unsafe MVCC.store(value, at: attributes.store(at: bytes.baseAddress! + Self.headBytes)) }
+        return unsafe Self.withName(key, change.id) { unsafe SealedRow.seal($0, bytes) }
     }
 
-    /// Writes a live record for the row with this key.
-    func store(row: UnsafeRawBufferPointer, at start: UnsafeMutableRawPointer) {
-        unsafe start.storeBytes(of: Self.live, toByteOffset: Self.kindOffset, as: UInt8.self)
-        var end = unsafe storeVarint(UInt64(bitPattern: createRevision), at: start + Self.kindOffset + 1)
-        unsafe end = unsafe storeVarint(UInt64(bitPattern: version), at: end)
-        unsafe end = unsafe storeVarint(UInt64(bitPattern: lease), at: end)
-        unsafe end = unsafe MVCC.store(value, at: end)
-        unsafe Self.seal(start, count: end - start, row)
-    }
-
-    static func storeDeletion(row: UnsafeRawBufferPointer, at start: UnsafeMutableRawPointer) {
-        unsafe start.storeBytes(of: deletion, toByteOffset: kindOffset, as: UInt8.self)
-        unsafe seal(start, count: deletionCount, row)
-    }
-
-    private static func seal(_ start: UnsafeMutableRawPointer, count: Int, _ row: UnsafeRawBufferPointer) {
-        let body = unsafe UnsafeRawBufferPointer(start: start + kindOffset, count: count - kindOffset)
-        unsafe start.storeBytes(of: checksum(row: row, body: body).littleEndian, as: UInt32.self)
-    }
-
-    private static func checksum(row: UnsafeRawBufferPointer, body: UnsafeRawBufferPointer) -> UInt32 {
-        var sum = CRC32C()
-        unsafe sum.update(row)
-        unsafe sum.update(body)
-        return sum.value
-    }
-
-    /// Whether the record is a deletion. The checksum of a deletion is verified first.
-    static func isDeletion(
-        row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer
-    ) throws(StateError) -> Bool {
-        guard record.count > kindOffset else { throw unsafe damaged(row, "it ends early") }
-        switch unsafe record[kindOffset] {
-        case live: return false
-        case deletion:
-            try unsafe verify(row: row, record)
-            guard record.count == kindOffset + 1 else { throw unsafe damaged(row, "a deletion with a content") }
-            return true
-        default: throw unsafe damaged(row, unsafe "kind \(record[kindOffset])")
+    /// Calls `body` with the name of a version, which checksums and hashes cover. Up to format 4 it was the row's key.
+    ///
+    ///     escaped user key (0x00 -> 0x00 0xff) · 0x00 0x01 · ~revision (8, big-endian) · ~number (4, big-endian)
+    static func withName<R>(
+        _ key: UnsafeRawBufferPointer, _ change: ChangeID, _ body: (UnsafeRawBufferPointer) -> R
+    ) -> R {
+        let zeros = unsafe containsZero(key) ? key.count { $0 == 0 } : 0
+        let end = key.count + zeros
+        return unsafe withUnsafeTemporaryAllocation(byteCount: end + 14, alignment: 8) { name in
+            if zeros == 0 {
+                unsafe name.copyMemory(from: key)
+            } else {
+                var place = 0
+                for byte in key {
+                    unsafe name[place] = byte
+                    if byte == 0 { unsafe name[place + 1] = 0xff }
+                    place += byte == 0 ? 2 : 1
+                }
+            }
+            unsafe name.storeBytes(of: UInt16(1).bigEndian, toByteOffset: end, as: UInt16.self)
+            unsafe name.storeBytes(of: (~change.revision.rawValue).bigEndian, toByteOffset: end + 2, as: Int64.self)
+            unsafe name.storeBytes(of: (~change.number).bigEndian, toByteOffset: end + 10, as: UInt32.self)
+            return unsafe body(UnsafeRawBufferPointer(name))
         }
     }
+}
 
-    static func isIntact(row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) -> Bool {
-        guard record.count > kindOffset else { return false }
-        let stored = unsafe UInt32(littleEndian: record.loadUnaligned(as: UInt32.self))
-        return unsafe checksum(row: row, body: UnsafeRawBufferPointer(rebasing: record[kindOffset...])) == stored
-    }
-
-    static func verify(row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) throws(StateError) {
-        guard unsafe isIntact(row: row, record) else { throw unsafe damaged(row, "its checksum is wrong") }
-    }
-
-    /// Decodes a live record after verifying its checksum.
-    init(row: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer) throws(StateError) {
-        try unsafe Self.verify(row: row, record)
-        try unsafe self.init(unverified: record, row: row)
-    }
-
-    /// Decodes a live record without reading the value, for callers that need only its lengths.
-    init(unverified record: UnsafeRawBufferPointer, row: UnsafeRawBufferPointer) throws(StateError) {
-        guard record.count > Self.kindOffset, unsafe record[Self.kindOffset] == Self.live else {
-            throw unsafe Self.damaged(row, "no live record")
-        }
-        var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: record[(Self.kindOffset + 1)...]))
+extension VersionRecord {
+    /// Decodes the record that a change of a key has written.
+    /// - Parameter verifies: false for callers that need only lengths. Then the value is not read.
+    init(
+        _ bytes: UnsafeRawBufferPointer, of key: UnsafeRawBufferPointer, _ change: IndexedChange, verifies: Bool = true
+    ) throws(StateError) {
         do throws(DecodingError) {
-            createRevision = Int64(bitPattern: try reader.readVarint())
-            version = Int64(bitPattern: try reader.readVarint())
-            lease = Int64(bitPattern: try reader.readVarint())
+            if verifies, unsafe !Self.withName(key, change.id, { unsafe SealedRow.isIntact($0, bytes) }) {
+                throw .invalid("its checksum is wrong")
+            }
+            var reader = unsafe ByteReader(bytes)
+            _ = try unsafe reader.readBytes(SealedRow.checksumBytes)
+            guard try reader.readByte() == Self.byte(for: change.kind) else { throw .invalid("it has another kind") }
+            guard change.isPut else { return }
+            attributes = try KeyAttributes(&reader)
             unsafe value = try unsafe reader.readBytes(reader.remaining)
         } catch {
-            throw unsafe Self.damaged(row, "\(error)")
+            throw .corrupt(unsafe "versions: the record of change \(change.id) of key \(hex(key)): \(error)")
         }
-    }
-
-    static func damaged(_ row: UnsafeRawBufferPointer, _ what: String) -> StateError {
-        .corrupt(unsafe "versions: the record of row \(hex(row)): \(what)")
     }
 }

@@ -4,7 +4,7 @@ package import RaftRuntime
 import StorageEngine
 
 /// Creates first states: for a new cluster, for a member that joins a cluster, and for a cluster that continues with a
-/// single member. (To create one from etcd's data, see ``restore(_:by:engines:scratch:progress:)``.)
+/// single member. (To create one from etcd's data, see ``restore(_:by:engines:progress:)``.)
 extension KeyValueMachine {
     /// Writes the first state of a new cluster, and makes it durable. It is the same on all first members.
     package static func bootstrap(
@@ -42,10 +42,7 @@ extension KeyValueMachine {
         }
         try directory.write(to: &state)
         if let place { try state.noteApplied(LogPosition(place)) }
-        if let layer = try state.freeze() {
-            try layer.commit(to: engine)
-            try state.retire()
-        }
+        try state.flush(to: engine)
     }
 
     /// Makes this member the only member of its cluster, with everything in its log. Use this if a majority of the

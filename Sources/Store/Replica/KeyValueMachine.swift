@@ -12,9 +12,6 @@ package final class KeyValueMachine: NodeMachine {
     package typealias View = ReplicaView
     package typealias Staged = StagedSnapshot
 
-    /// How many rows one step of a compaction examines. It takes about a millisecond.
-    private static let compactionRowsPerStep = 512
-
     /// If a state is not larger than this, all its rows are verified when it is opened. That takes a quarter of a
     /// second (decision 0011).
     private static let checkedBytesMax = 256 << 20
@@ -22,6 +19,7 @@ package final class KeyValueMachine: NodeMachine {
     private let engines: any EngineProvider
     private var engine: any StorageEngine
     private var state: State
+    private let indexLimits: IndexLimits
     /// Sends changes to watchers.
     package let watchFeed = WatchFeed()
     /// Changes were sent up to this revision.
@@ -69,10 +67,12 @@ package final class KeyValueMachine: NodeMachine {
     /// Opens the member's state on disk.
     /// - Parameter isSuspect: whether to verify all rows, however long that takes.
     /// - Returns: nil if the engine is empty, because the member has never been part of a cluster.
-    package init?(engines: any EngineProvider, isSuspect: Bool = false) throws {
+    package init?(engines: any EngineProvider, isSuspect: Bool = false, indexLimits: IndexLimits = .standard) throws {
         self.engines = engines
+        self.indexLimits = indexLimits
         engine = try engines.openCurrent()
-        state = try State(store: LayeredStore(engine: engine))
+        if let migrated = try engines.migrated(engine) { engine = try engines.install(migrated) }
+        state = try State(store: LayeredStore(engine: engine), limits: indexLimits)
         toldRevision = state.revision
         // Requests may come before anything is applied.
         toldAuthorization = state.authorization
@@ -115,7 +115,8 @@ package final class KeyValueMachine: NodeMachine {
     package func close() { engine.close() }
 
     package var applied: LogPlace {
-        LogPlace(index: LogIndex(state.applied.index), term: Term(state.applied.term))
+        let position = state.progress().applied
+        return LogPlace(index: LogIndex(position.index), term: Term(position.term))
     }
 
     package var view: ReplicaView {
@@ -141,7 +142,7 @@ package final class KeyValueMachine: NodeMachine {
     package func apply(
         _ command: UnsafeRawBufferPointer, at place: LogPlace, isAwaited: Bool
     ) throws -> ReplicaResult {
-        defer { untoldHashes.append(state.runningHash) }
+        defer { untoldHashes.append(state.progress().runningHash) }
         guard let logged = LoggedCommand(command) else {
             throw NodeFailure(
                 part: .stateMachine,
@@ -201,7 +202,7 @@ package final class KeyValueMachine: NodeMachine {
     package func apply(
         _ configuration: Configuration, context: [UInt8], at place: LogPlace
     ) throws -> ReplicaResult {
-        defer { untoldHashes.append(state.runningHash) }
+        defer { untoldHashes.append(state.progress().runningHash) }
         self.configuration = configuration
         if let member = try context.withUnsafeBytes({ try MembershipContext(decoding: $0) }).member {
             if let place = members.firstIndex(where: { $0.id == member.id }) {
@@ -276,7 +277,7 @@ package final class KeyValueMachine: NodeMachine {
 
     package func skip(at place: LogPlace) throws {
         try state.noteApplied(LogPosition(place))
-        untoldHashes.append(state.runningHash)
+        untoldHashes.append(state.progress().runningHash)
         // A new leader's first entry is empty, and may be the first one of its term.
         leaseClock.applied(state.leaseClock, in: place.term)
     }
@@ -318,7 +319,7 @@ package final class KeyValueMachine: NodeMachine {
     }
 
     package func doHousekeeping() throws -> Bool {
-        try !state.compactStep(maxRows: Self.compactionRowsPerStep)
+        try !state.keepHouse()
     }
 
     // MARK: Snapshots
@@ -335,7 +336,7 @@ package final class KeyValueMachine: NodeMachine {
     package func install(_ staged: StagedSnapshot) throws {
         staged.markInstalled()
         engine = try engines.install(staged.engine)
-        state = try State(store: LayeredStore(engine: engine))
+        state = try State(store: LayeredStore(engine: engine), limits: indexLimits)
         writtenAtFlush = 0
         growth.noteFlush(isFlushing: false, waitingBytes: 0)
         #if MARTLET_MUTATIONS

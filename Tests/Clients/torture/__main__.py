@@ -19,7 +19,7 @@ import grpc
 from support.processes import ETCD, MARTLET, scratch
 from torture.clients import Client
 from torture.cluster import LOADGEN, Member, Unhealthy, must, network, wait_until_healthy
-from torture.faults import FAULTS, KEY_COUNT, add_upgrade
+from torture.faults import FAULTS, KEY_COUNT, UPGRADE
 from torture.history import violations
 
 HEALING_SECONDS = 10
@@ -122,12 +122,10 @@ def main():
     parser = argparse.ArgumentParser(prog="scripts/torture", description=__doc__)
     parser.add_argument("--rounds", type=int, default=108, help="how often Martlet gets each quick fault (108)")
     parser.add_argument("--etcd-rounds", type=int, default=2, help="how often etcd gets each quick fault (2)")
-    parser.add_argument("--previous", help="the program of an earlier version, for upgrades")
+    parser.add_argument("--previous", help="the program of an earlier version, with which each cluster begins")
     parser.add_argument("--only", default="", help="only the faults with this text in their names")
     parser.add_argument("--seed", type=int, default=1, help="chooses the order of the faults (1)")
     options = parser.parse_args()
-    if options.previous:
-        add_upgrade(options.previous)
     kinds = [fault for fault in FAULTS if options.only in fault.name]
     if not kinds or options.rounds < 1:
         parser.error("nothing to do; the faults are: " + "; ".join(fault.name for fault in FAULTS))
@@ -141,9 +139,11 @@ def main():
             faults = [fault for fault in kinds for _ in range(math.ceil(rounds / fault.rarity))]
             random.Random(options.seed).shuffle(faults)
             seen, calls, wrong = collections.defaultdict(Seen), 0, []
+            upgrade = [UPGRADE] if options.previous and program == MARTLET else []
             for first in range(0, len(faults), FAULTS_PER_CLUSTER):
+                some = upgrade + faults[first : first + FAULTS_PER_CLUSTER]
                 try:
-                    count, found = torture(name, program, hosts, faults[first : first + FAULTS_PER_CLUSTER], seen)
+                    count, found = torture(name, options.previous if upgrade else program, hosts, some, seen)
                 except (Unhealthy, AssertionError, OSError, grpc.RpcError) as error:
                     traceback.print_exc()
                     count, found = 0, []
@@ -151,6 +151,7 @@ def main():
                 calls, wrong = calls + count, wrong + found
                 results[name] = seen, calls, wrong
 
+    kinds += [UPGRADE] if options.previous else []
     print("| fault | server | times | errors | slowest call, ms | gap p50, ms | gap worst, ms | healed in, s |")
     print("|---|---|" + "---:|" * 6)
     for fault, (name, (seen, _, _)) in itertools.product(kinds, results.items()):

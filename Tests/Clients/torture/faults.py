@@ -13,7 +13,7 @@ import time
 import grpc
 
 from support import damage
-from support.processes import ETCD
+from support.processes import ETCD, MARTLET
 from torture.cluster import LOADGEN, must, wait_until_healthy
 
 KEY_COUNT = 100_000
@@ -94,11 +94,8 @@ def _(members):
     return members
 
 
-def add_upgrade(previous):
-    @fault("rolling downgrade and upgrade", is_planned=True, rarity=30)
-    def _(members):
-        current = members[0].program
-        return roll(roll(members, current if current == ETCD else previous), current)
+# Not among the others: it comes first, on a cluster that an earlier program has begun.
+UPGRADE = Fault("rolling upgrade", lambda members: roll(members, MARTLET), is_planned=True)
 
 
 @fault("member replaced", rarity=30)

@@ -90,7 +90,7 @@ final class WatchedStore {
         _ = try apply(.compact(Compaction(revision: Revision(revision))))
     }
 
-    func removeCompacted(maxRows: Int = 5) throws { _ = try state.compactStep(maxRows: maxRows) }
+    func removeCompacted(maxRows: Int = 5) throws { _ = try state.housekeepingStep(maxRows: maxRows) }
 
     /// As the apply stage does it.
     func publish() throws {

@@ -52,6 +52,9 @@ package struct NodeOptions: Sendable {
     /// The number of entries that stay in the log after a cut, although the state already contains them durably.
     /// Followers that are a little behind need them.
     package var catchUpEntries: UInt64 = 5_000
+    /// A leader keeps up to this many for a follower that is receiving entries or a snapshot. Under heavy load, the
+    /// entries above are those of a tenth of a second.
+    package var followerEntriesMax: UInt64 = 0
 
     /// Applied writes are flushed to the engine after this time, or when this many bytes wait.
     ///

@@ -68,8 +68,16 @@ struct ReplyBatch<Answer: Sendable> {
         var replies: [Reply<Answer>] = []
         /// The number of replies in the last batch. The next batch will probably have about as many.
         var expected = 1
+        /// Asking the array would look up its type.
+        var count = 0
 
         init(_ sink: any ReplySink<Answer>) { self.sink = sink }
+
+        func add(_ reply: consuming Reply<Answer>) {
+            if count == 0 { replies.reserveCapacity(expected) }
+            replies.append(reply)
+            count += 1
+        }
     }
 
     private static var pilesMax: Int { 64 }
@@ -80,18 +88,21 @@ struct ReplyBatch<Answer: Sendable> {
     private var isEmpty = true
 
     mutating func add(_ ticket: Ticket<Answer>, _ answer: Result<Answer, RequestFailure>) {
-        let pile = if let last, last.sink === ticket.sink { last } else { pile(of: ticket.sink) }
-        if pile.replies.isEmpty { pile.replies.reserveCapacity(pile.expected) }
-        pile.replies.append(Reply(token: ticket.token, answer: answer))
-        isEmpty = false
+        pile(of: ticket.sink) { ticket }.add(Reply(token: ticket.token, answer: answer))
     }
 
-    private mutating func pile(of sink: any ReplySink<Answer>) -> Pile {
+    mutating func add(_ proposal: PendingProposal, _ answer: Result<Answer, RequestFailure>) {
+        pile(of: proposal.sink) { proposal.ticket() }.add(Reply(token: proposal.token, answer: answer))
+    }
+
+    private mutating func pile(of sink: AnyObject, _ ticket: () -> Ticket<Answer>) -> Pile {
+        isEmpty = false
+        if let last, last.sink === sink { return last }
         for place in 0..<piles.count where piles[place].sink === sink {
             last = piles[place]
             return piles[place]
         }
-        let pile = Pile(sink)
+        let pile = Pile(ticket().sink)
         piles.append(pile)
         last = pile
         return pile
@@ -102,10 +113,10 @@ struct ReplyBatch<Answer: Sendable> {
         isEmpty = true
         for place in 0..<piles.count {
             let pile = piles[place]
-            guard !pile.replies.isEmpty else { continue }
+            guard pile.count > 0 else { continue }
             var replies: [Reply<Answer>] = []
             swap(&replies, &pile.replies)
-            pile.expected = min(replies.count, 1024)
+            (pile.expected, pile.count) = (min(pile.count, 1024), 0)
             pile.sink.deliver(replies)
             // Reuse a small array, which helps if the sink has already released it. For a large array, a new allocation
             // costs little per reply.

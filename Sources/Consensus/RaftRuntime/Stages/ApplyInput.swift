@@ -5,7 +5,7 @@ package enum ApplyInput<Machine: NodeMachine>: Sendable {
     /// These proposals of this node were submitted. Their entries may come later. All have the same deadline.
     ///
     /// `term` is the only term in which they can become entries; nil if the leader does not promise that.
-    case expect([PendingProposal<Machine>], term: Term?, deadline: UInt64)
+    case expect([PendingProposal], term: Term?, deadline: UInt64)
     /// The leader has refused this node's proposals with these numbers. They will not be applied.
     case refused([UInt64], RequestFailure)
     /// Apply these committed entries, in order.
@@ -25,9 +25,21 @@ package enum ApplyInput<Machine: NodeMachine>: Sendable {
     case failed(NodeFailure)
 }
 
-package struct PendingProposal<Machine: NodeMachine>: Sendable {
+/// It does not name the type of its answer. The stages are not specialized, and a generic type would cost several
+/// lookups of types each time it is stored or moved.
+package struct PendingProposal: Sendable {
     package var sequence: UInt64
-    package var ticket: Ticket<Machine.Result>
+    let sink: any AnyObject & Sendable
+    let token: UInt64
     /// The command, to propose it again. It is nil for a change of the configuration, which its caller judges again.
     package var payload: [UInt8]?
+
+    init(sequence: UInt64, ticket: Ticket<some Any>, payload: [UInt8]? = nil) {
+        (self.sequence, sink, token, self.payload) = (sequence, ticket.sink, ticket.token, payload)
+    }
+
+    func ticket<Answer>() -> Ticket<Answer> {
+        guard let sink = sink as? any ReplySink<Answer> else { preconditionFailure("a sink for another answer") }
+        return Ticket(sink: sink, token: token)
+    }
 }

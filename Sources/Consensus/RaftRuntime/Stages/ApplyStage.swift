@@ -26,12 +26,14 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     private static var entriesPerPublication: Int { 512 }
     /// The shortest interval at which the machine is asked for its own proposals.
     private static var askingIntervalNanoseconds: UInt64 { 100_000_000 }
+    /// The pause between two steps of housekeeping, which leaves processor and disk to the clients.
+    private static var housekeepingPauseNanoseconds: UInt64 { 1_000_000 }
 
     private let machine: Machine
     private var options: NodeOptions
     private let outlets: Outlets
     private var replies = ReplyBatch<Machine.Result>()
-    private var pending: [UInt64: PendingProposal<Machine>] = [:]
+    private var pending: [UInt64: PendingProposal] = [:]
     /// Sorted by deadline. This is also the order of the proposals if all have the same timeout.
     private var submissions: [Submission] = []
     /// The newest term that consensus knows to be applied.
@@ -48,6 +50,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     /// Callers that wait until the state is durable up to an index.
     private var waitingFlushes: [(index: LogIndex, ticket: Ticket<LogIndex>)] = []
     private var hasHousekeeping = true
+    private var housekeepingAt: UInt64 = 0
     private var install: (staged: Machine.Staged, description: SnapshotDescription, id: WriteID)?
     private var now: UInt64 = 0
     private var askAt: UInt64 = 0
@@ -65,7 +68,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
 
     var wakeAt: UInt64? {
         guard failure == nil else { return nil }
-        if hasHousekeeping { return now }
+        if hasHousekeeping, mayKeepHouse { return max(now, housekeepingAt) }
         let flushAt = now + options.flushIntervalNanoseconds
         return isAsked ? min(flushAt, max(now, askAt)) : flushAt
     }
@@ -75,10 +78,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         guard failure == nil else { return refuseAll(inputs) }
         do {
             for input in inputs { try take(input) }
-            if inputs.isEmpty, hasHousekeeping {
-                hasHousekeeping = try machine.doHousekeeping()
-                if !hasHousekeeping { try publish() }
-            }
+            try keepHouse()
             expire()
             try flushIfDue()
             if now >= askAt { askForProposals() }
@@ -87,6 +87,18 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         } catch {
             fail(NodeFailure(part: .stateMachine, reason: "\(error)"))
         }
+    }
+
+    /// Housekeeping writes too, and must not fill the memory while the engine is behind.
+    private var mayKeepHouse: Bool {
+        machine.unflushedBytes < options.unflushedBytesMax / 2 || !isFlushing && !holdsFlushes
+    }
+
+    private func keepHouse() throws {
+        guard hasHousekeeping, now >= housekeepingAt, mayKeepHouse else { return }
+        housekeepingAt = now + Self.housekeepingPauseNanoseconds
+        hasHousekeeping = try machine.doHousekeeping()
+        if !hasHousekeeping { try publish() }
     }
 
     private func take(_ input: Input) throws {
@@ -122,6 +134,8 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
             try machine.endFlush()
             isFlushing = false
             becameDurable(flushingUpTo)
+            // The last view holds the flushed writes in memory, and keeps the engine from reusing its pages.
+            try publish()
             try applyHeld()
             outlets.consensus.postQuietly(.durable(flushingUpTo))
             try installIfPossible()
@@ -195,10 +209,10 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
 
     /// Answers a proposal of this node, if someone still waits for it.
     private func settle(_ sequence: UInt64, _ answer: Result<Machine.Result, RequestFailure>) {
-        if let proposal = removePending(sequence) { replies.add(proposal.ticket, answer) }
+        if let proposal = removePending(sequence) { replies.add(proposal, answer) }
     }
 
-    private func removePending(_ sequence: UInt64) -> PendingProposal<Machine>? {
+    private func removePending(_ sequence: UInt64) -> PendingProposal? {
         guard let proposal = pending.removeValue(forKey: sequence) else { return nil }
         outlets.published.pendingProposals.subtract(1, ordering: .relaxed)
         return proposal
@@ -220,10 +234,10 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
             var commands: [CommandProposal<Machine>] = []
             for proposal in submission.sequences.compactMap(removePending) {
                 // The machine made its own proposals as the leader. The next leader's machine decides anew.
-                if let payload = proposal.payload, proposal.ticket.sink !== nobody {
-                    commands.append(CommandProposal(payload: payload, ticket: proposal.ticket))
+                if let payload = proposal.payload, proposal.sink !== nobody {
+                    commands.append(CommandProposal(payload: payload, ticket: proposal.ticket()))
                 } else {
-                    replies.add(proposal.ticket, .failure(.leaderChanging))
+                    replies.add(proposal, .failure(.leaderChanging))
                 }
             }
             if !commands.isEmpty { groups.append(UnsentProposals(commands: commands, deadline: submission.deadline)) }
@@ -311,6 +325,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         guard !isFlushing, let (staged, description, id) = install else { return }
         install = nil
         try machine.install(staged)
+        hasHousekeeping = true
         // The snapshot may contain proposals of its term and earlier ones. Nobody can tell, so they are not repeated.
         for place in submissions.indices where !options.repeatsAcrossSnapshots {
             if let term = submissions[place].term, term <= description.term { submissions[place].term = nil }
@@ -347,7 +362,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     private func fail(_ failure: NodeFailure) {
         guard self.failure == nil else { return }
         self.failure = failure
-        for sequence in pending.keys.sorted() { replies.add(pending[sequence]!.ticket, .failure(.stopped)) }
+        for sequence in pending.keys.sorted() { replies.add(pending[sequence]!, .failure(.stopped)) }
         pending = [:]
         replies.flush()
         var answers = ReplyBatch<Machine.View>()
@@ -366,7 +381,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         for input in inputs {
             switch input {
             case .expect(let proposals, _, _):
-                for proposal in proposals { replies.add(proposal.ticket, .failure(.stopped)) }
+                for proposal in proposals { replies.add(proposal, .failure(.stopped)) }
             case .read(let tickets, _, _): for ticket in tickets { answers.add(ticket, .failure(.stopped)) }
             case .flush(let ticket):
                 ticket.sink.deliver([Reply(token: ticket.token, answer: .failure(.stopped))])

@@ -305,7 +305,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         var proposals: [Proposal] = []
         swap(&proposals, &self.proposals)
         proposals.reserveCapacity(commands.count)
-        var pending: [PendingProposal<Machine>] = []
+        var pending: [PendingProposal] = []
         pending.reserveCapacity(commands.count)
         let isLeader = core.currentRole == .leader
         let stamp = isLeader ? outlets.stamp : nil
@@ -353,7 +353,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         var context = [UInt8](repeating: 0, count: ProposalID.encodedBytes)
         ProposalID(origin: options.id, sequence: nextSequence).write(into: &context)
         change.context = context + change.context
-        let pending = PendingProposal<Machine>(sequence: nextSequence, ticket: ticket)
+        let pending = PendingProposal(sequence: nextSequence, ticket: ticket)
         nextSequence += 1
         let refusal = submit(
             [Proposal(kind: .configuration, payload: change.encode())], pending: [pending],
@@ -364,7 +364,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     /// Passes proposals to the core, which accepts as many from the front as fit.
     /// - Returns: the number of refused proposals and the reason; nil if all were accepted.
     private func submit(
-        _ proposals: [Proposal], pending: [PendingProposal<Machine>], deadline: UInt64
+        _ proposals: [Proposal], pending: [PendingProposal], deadline: UInt64
     ) -> (refused: Int, reason: RequestFailure)? {
         let mark = effects.list.count
         core.step(.propose(proposals), into: &effects)
@@ -704,7 +704,12 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     private func cutLog() {
         let needless = options.cutsLogBeyondState ? applied : durable
         guard needless.rawValue > options.catchUpEntries else { return }
-        let target = LogIndex(needless.rawValue - options.catchUpEntries)
+        var target = LogIndex(needless.rawValue - options.catchUpEntries)
+        let floor = LogIndex(needless.rawValue - min(needless.rawValue, options.followerEntriesMax))
+        for peer in core.status.peers where peer.state != .probe {
+            let needed = max(peer.match, peer.pendingSnapshot)
+            if needed >= floor { target = min(target, needed) }
+        }
         guard target > cutUpTo, target.rawValue - cutUpTo.rawValue >= options.snapshotCount else { return }
         cutLog(upTo: target)
     }

@@ -1,6 +1,5 @@
 import JournalEngine
 import LMDBEngine
-import MVCC
 import MartletConfiguration
 package import Platform
 package import Replica
@@ -9,7 +8,6 @@ import RocksDBEngine
 extension EngineChoice {
     func kind(_ fileSystem: any FileSystem, isSuspect: Bool = false) -> DirectoryEngineKind {
         var lmdb = LMDBEngine.Options()
-        lmdb.isVersionIntact = StateScrub.isVersionIntact
         if isSuspect { lmdb.checkedBytesMax = .max }
         return switch self {
         case .lmdb:

@@ -9,6 +9,12 @@ enum EngineMoveLog {
             logger.info(
                 "moving the state to another engine; the old one stays until the new one is whole",
                 metadata: ["from": "\(from)", "to": "\(to)"])
+        case .migrationBegan:
+            logger.info(
+                "converting the state to a format that earlier versions cannot read; this needs room for a copy"
+            )
+        case .migrationEnded(let rows):
+            logger.info("converted the state", metadata: metadata(rows))
         case .copied(let rows):
             logger.info("moving the state goes on", metadata: metadata(rows))
         case .ended(let rows):

@@ -164,16 +164,9 @@ package struct SnapshotRestore: Sendable {
         plan.follows = follows
         let state: RestoredState
         do {
-            let scratch = {
-                // Nobody else needs its name, and it goes with this process.
-                let path = "\(unfinished)/sorting"
-                let file = try fileSystem.open(path, .create)
-                try fileSystem.removeFile(path)
-                return file
-            }
-            state = try KeyValueMachine.restore(reader, by: plan, engines: engines, scratch: scratch) { step in
+            state = try KeyValueMachine.restore(reader, by: plan, engines: engines) { step in
                 switch step {
-                case .copied(let bytes): progress(.copying, Self.percent(bytes, of: 2 * reader.databaseBytes))
+                case .copied(let bytes): progress(.copying, Self.percent(bytes, of: reader.databaseBytes))
                 case .comparing: progress(.comparing, 0)
                 }
             }

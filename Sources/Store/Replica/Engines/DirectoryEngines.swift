@@ -52,10 +52,12 @@ package final class DirectoryEngines: EngineProvider {
         kinds = [chosen] + others.filter { $0.name != chosen.name }
     }
 
-    /// Sets a function that is called while a state is converted to the chosen engine.
+    /// Sets a function that is called while a state is converted to the chosen engine, or the current format.
     package func whenMoving(_ observe: @escaping @Sendable (EngineMove.Event) -> Void) {
         moveObserver.withLock { $0 = observe }
     }
+
+    package func report(_ event: EngineMove.Event) { moveObserver.withLock { $0 }?(event) }
 
     private func statePath(_ generation: Int) -> String { "\(directory)/state-\(generation)" }
 
@@ -176,17 +178,16 @@ package final class DirectoryEngines: EngineProvider {
 
     /// Converts the state to the chosen engine. The old state stays in place until the last step.
     private func moved(from kind: DirectoryEngineKind, at path: String) throws -> any StorageEngine {
-        let observe = moveObserver.withLock { $0 } ?? { _ in }
         do {
             let old = try kind.open(path)
             do {
                 let staged = try makeStaging()
                 do {
-                    observe(.began(from: kind.name, to: chosen.name))
-                    let rows = try EngineMove.copy(from: old, to: staged.engine, observe)
+                    report(.began(from: kind.name, to: chosen.name))
+                    let rows = try EngineMove.copy(from: old, to: staged.engine, report)
                     current.withLock { $0 = old }
                     let engine = try install(staged)
-                    observe(.ended(rows))
+                    report(.ended(rows))
                     return engine
                 } catch {
                     discard(staged)

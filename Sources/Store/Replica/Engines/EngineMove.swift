@@ -37,10 +37,13 @@ package enum EngineMove {
         /// The rows that were copied so far.
         case copied(Rows)
         case ended(Rows)
+        /// A state of an older format is being converted.
+        case migrationBegan
+        case migrationEnded(Rows)
     }
 
     /// Progress is reported after this many bytes.
-    private static let bytesPerEvent: UInt64 = 256 << 20
+    static let bytesPerEvent: UInt64 = 256 << 20
 
     /// Copies everything to an empty engine, and reads it back. When it returns, the copy is as durable as the engine's
     /// commits.

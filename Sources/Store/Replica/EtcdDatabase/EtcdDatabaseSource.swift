@@ -139,7 +139,7 @@ private struct EtcdDatabaseRows {
         self.changes = changes
         newest = change.id.revision
         let key = EtcdChange.rowKey(change.id, change.kind)
-        try changes.withPair(of: change, verifies: verifies) { pair in
+        try changes.withPair(verifies: verifies) { pair in
             writer.append(key: key, valueCount: EtcdMessage.count(pair, change.kind)) { bytes in
                 EtcdMessage.write(pair, change.kind, to: &bytes)
             }

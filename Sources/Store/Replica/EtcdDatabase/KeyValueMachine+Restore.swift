@@ -1,7 +1,6 @@
 import ByteCodec
 package import MVCC
 import PeerTransport
-package import Platform
 import RaftCore
 import RaftRuntime
 import StorageEngine
@@ -42,27 +41,22 @@ package struct RestoredState: Sendable {
 
 /// The progress of a restore.
 package enum RestoreProgress: Sendable {
-    /// How many bytes of keys and values were copied. Each counts twice, because the rows are sorted in between.
+    /// How many bytes of keys and values were copied.
     case copied(UInt64)
     /// All rows were copied and are being verified.
     case comparing
 }
 
 extension KeyValueMachine {
-    /// The approximate amount of memory that rows may use before they are flushed to the engine.
-    private static let restoreBatchBytes = 32 << 20
-
     /// Writes the first state of a new cluster with the data of an etcd, and makes it durable.
     ///
     /// All members that are restored with the same rows and the same plan get the same state. It replaces the empty
     /// first state of a normal new cluster (``bootstrap(engines:clusterID:members:)``).
     ///
     /// Data about the old cluster and its members is left out.
-    /// - Parameter scratch: creates a temporary file for data that does not fit into memory. The file may become as
-    ///   large as all keys and values, and is needed until this returns.
     package static func restore(
         _ rows: some EtcdRows, by plan: RestorePlan, engines: any EngineProvider,
-        scratch: @escaping () throws -> any File, progress: (RestoreProgress) -> Void = { _ in }
+        progress: (RestoreProgress) -> Void = { _ in }
     ) throws -> RestoredState {
         let engine = try engines.openCurrent()
         defer { engine.close() }
@@ -70,11 +64,10 @@ extension KeyValueMachine {
         guard try ClusterDirectory(reading: state) == nil else {
             throw NodeFailure(part: .stateMachine, reason: "the state is already part of a cluster")
         }
-        var adoption = Adoption(state: consume state, engine: engine, versions: RowSorter(file: scratch))
+        var adoption = Adoption(state: consume state, engine: engine)
         try adoption.takeLeases(rows)
         try adoption.takeChanges(rows, progress)
         try adoption.takeSmallRows(rows)
-        try adoption.takeVersions(progress)
         progress(.comparing)
         return try adoption.finish(plan)
     }
@@ -83,22 +76,14 @@ extension KeyValueMachine {
     private struct Adoption {
         var state: State
         let engine: any StorageEngine
-        let versions: RowSorter
         var result = RestoredState(
             restoration: Restoration(initialClusterID: 0, revision: .first, bump: 0, digest: []))
         /// The size of the keys and values that were added.
         var takenBytes: UInt64 = 0
 
-        init(state: consuming State, engine: any StorageEngine, versions: RowSorter) {
+        init(state: consuming State, engine: any StorageEngine) {
             self.state = state
             self.engine = engine
-            self.versions = versions
-        }
-
-        mutating func flush() throws {
-            guard let layer = try state.freeze() else { return }
-            try layer.commit(to: engine)
-            try state.retire()
         }
 
         mutating func takeLeases(_ rows: some EtcdRows) throws {
@@ -118,13 +103,11 @@ extension KeyValueMachine {
             try rows.forEachRow(of: .key) { key, value in
                 let change = try EtcdChange(key: key, value: value)
                 newest = change.id.revision
-                if !change.isMark {
-                    try state.adopt(change.kind, change.id, change.pair) { try versions.add($0, $1) }
-                }
+                if !change.isMark { try state.adopt(change.kind, change.id, change.pair) }
                 takenBytes += UInt64(key.count + value.count)
                 count += 1
                 if count % 1_024 == 0 { progress(.copied(takenBytes)) }
-                if state.waitingBytes > restoreBatchBytes { try flush() }
+                try state.flushIfFull(to: engine)
             }
             var (scheduled, finished) = (Revision.neverCompacted, Revision.neverCompacted)
             try rows.forEachRow(of: .meta) { key, value in
@@ -156,22 +139,10 @@ extension KeyValueMachine {
             }
         }
 
-        mutating func takeVersions(_ progress: (RestoreProgress) -> Void) throws {
-            var before = State.AdoptedVersions()
-            var bytes: UInt64 = 0
-            var count = 0
-            try versions.drain { row, record in
-                try state.adoptVersion(row, record, &before)
-                bytes += UInt64(row.count + record.count)
-                count += 1
-                if count % 1_024 == 0 { progress(.copied(takenBytes + bytes)) }
-                if state.waitingBytes > restoreBatchBytes { try flush() }
-            }
-            result.looseKeyCount = before.looseCount
-        }
-
         mutating func finish(_ plan: RestorePlan) throws -> RestoredState {
-            try flush()
+            result.looseKeyCount = try state.attachAdoptedKeys()
+            try state.completeCheckpoint()
+            try state.flush(to: engine)
             // Make sure that no damaged row was copied.
             result.keyCount = try state.check()
             result.restoration = Restoration(
@@ -185,7 +156,7 @@ extension KeyValueMachine {
             try directory.write(to: &state)
             if plan.follows { _ = try state.adopt(Alarm(.importing, member: 0)) }
             try state.setMeta(ClusterDirectory.restoredKey, result.restoration.encode())
-            try flush()
+            try state.flush(to: engine)
             return result
         }
     }

@@ -81,7 +81,7 @@ package final class StateSnapshotReceiver: SnapshotReceiver {
 private final class StateStagingSink: StagingSink, @unchecked Sendable {
     // Only one thread at a time uses these: the transport's.
     private let engines: any EngineProvider
-    private let staged: StagedEngine
+    private var staged: StagedEngine
     private let description: SnapshotDescription
     private let ended: () -> Void
     private var run = RowRunReader()
@@ -127,6 +127,11 @@ private final class StateStagingSink: StagingSink, @unchecked Sendable {
         try filling.put(
             .meta, key: ClusterDirectory.originKey.rowKey, value: ClusterDirectory.originKey.rowValue(origin))
         try filling.finish()
+        // During an upgrade, the sender may have an earlier version.
+        if let migrated = try engines.migrated(staged.engine) {
+            engines.discard(staged)
+            staged = migrated
+        }
         let state = try State(store: LayeredStore(engine: staged.engine))
         guard state.applied.index == description.index.rawValue, state.applied.term == description.term.rawValue else {
             throw NodeFailure(

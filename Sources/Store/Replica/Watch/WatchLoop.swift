@@ -230,36 +230,30 @@ package final class WatchLoop {
     private func match(_ changes: [Change], from first: Int, _ view: ReadView) throws(StateError) -> Int {
         turn.removeAll()
         var place = first
+        var previousPairs: PreviousPairs?
         while place < changes.count {
             let revision = changes[place].id.revision
             if place > first, revision > changes[place - 1].id.revision, isTurnFull { break }
             if revision.rawValue > live.position {
                 let change = changes[place]
                 let interest = turn.match(change.keyValue.key, change.kind, at: revision.rawValue, in: live)
-                if interest != .none {
-                    var previous = interest == .changeAndPrevious ? try view.previous(of: change) : nil
-                    if previousIsOneTooOld, let pair = previous {
-                        var before = change
-                        (before.kind, before.keyValue) = (.put, pair)
-                        before.id.revision = pair.modRevision
-                        previous = try view.previous(of: before)
+                if interest == .change {
+                    change.keyValue.withBorrowed { turn.append(change.kind, $0, previous: nil, encoder) }
+                } else if interest == .changeAndPrevious {
+                    if previousPairs == nil { previousPairs = PreviousPairs(of: changes, in: view) }
+                    try previousPairs?.withPairs(at: place) { pair, previous in
+                        if previousIsOneTooOld, let revision = previous?.modRevision.rawValue,
+                            let older = try? view.pair(change.keyValue.key, at: Revision(revision - 1))
+                        {
+                            return older.withBorrowed { turn.append(change.kind, pair, previous: $0, encoder) }
+                        }
+                        turn.append(change.kind, pair, previous: previous, encoder)
                     }
-                    append(change, previous: previous)
                 }
             }
             place += 1
         }
         return place
-    }
-
-    private func append(_ change: Change, previous: KeyValue?) {
-        change.keyValue.withBorrowed { keyValue in
-            if let previous {
-                previous.withBorrowed { turn.append(change.kind, keyValue, previous: $0, encoder) }
-            } else {
-                turn.append(change.kind, keyValue, previous: nil, encoder)
-            }
-        }
     }
 
     var isTurnFull: Bool {

@@ -53,7 +53,7 @@ package final class StoreApplication: SimulatedApplication {
     package func open(
         _ storage: SimulatedEngines, on disk: any FileSystem
     ) throws -> OpenedMachine<KeyValueMachine>? {
-        guard let machine = try KeyValueMachine(engines: storage) else { return nil }
+        guard let machine = try KeyValueMachine(engines: storage, indexLimits: .tiny) else { return nil }
         #if MARTLET_MUTATIONS
             if let mutation {
                 machine.faults = SeededMistake.named(mutation)

@@ -20,6 +20,8 @@ import Replica
 package final class LockWorkload {
     package struct Options: Sendable {
         package var clients = 3
+        /// A holder is suspended before one of so many writes.
+        package var writesPerStop = 8
         package var ttlMax = 2
         /// Whether clients check their key again after waiting. If not, they may take a lock that they have already
         /// lost. A test uses this to show that the checks detect it.
@@ -195,7 +197,7 @@ package final class LockWorkload {
 
     private func use(_ holder: Holder, writes: Int) {
         guard writes > 0 else { return release(holder) }
-        if random.oneIn(8) { stop(holder) }
+        if random.oneIn(options.writesPerStop) { stop(holder) }
         later(5_000_000, 300_000_000) { [self] in
             goOn(holder) { [self] in
                 // The write needs some time to arrive.

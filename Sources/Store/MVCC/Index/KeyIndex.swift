@@ -1,0 +1,259 @@
+internal import Synchronization
+
+/// The sizes of the index's parts. They have no effect on answers.
+package struct IndexLimits: Sendable {
+    var pageKeys = 64
+    /// A page with a single key may exceed this and `pageKeyBytes`.
+    var pageChanges = 384
+    var pageKeyBytes = 8 << 10
+    var children = 32
+    /// A piece of a checkpoint fits one page of the default engine.
+    var pieceBytes = 4_000
+    /// A checkpoint is written after at least this many changes.
+    var checkpointChanges = 100_000
+    /// A compaction remembers where it has work in spans of this many revisions.
+    var spanRevisions: Int64 = 1_024
+
+    package static let standard = IndexLimits()
+    /// For tests and simulations: a few keys make a deep tree, and a few changes a checkpoint.
+    package static let tiny = IndexLimits(
+        pageKeys: 3, pageChanges: 8, children: 3, pieceBytes: 40, checkpointChanges: 20, spanRevisions: 4)
+
+    func isExceeded(by page: IndexPage) -> Bool {
+        page.count > pageKeys || page.changes.count > pageChanges || page.keys.byteCount > pageKeyBytes
+    }
+}
+
+/// All keys in order, each with the ids of its changes: a B+tree in memory (decision 0038).
+///
+/// One thread changes the index, and any thread may read a copy of it, which costs a reference. A new change is added
+/// in place, under its leaf's lock. So a copy sees some later changes too, and **must be read at a revision that was
+/// complete when it was made**. Everything else (splits, compactions) makes new nodes, and copies keep the old ones.
+struct KeyIndex: Sendable {
+    private typealias Branch = IndexNode.Branch
+
+    let limits: IndexLimits
+    private var root = IndexNode(IndexPage())
+
+    init(limits: IndexLimits) { self.limits = limits }
+
+    // MARK: Reading
+
+    /// Calls `body` with a key's page and its position there, under the page's lock; nil if the key is unknown.
+    @inline(__always)
+    func withPage<R: Sendable>(of key: UnsafeRawBufferPointer, _ body: (IndexPage, Int) -> R?) -> R? {
+        var node = root
+        while !node.isLeaf { node = unsafe node.child(for: key) }
+        return node.content.withLock { content in
+            content.page.prefetch()
+            let (place, isKnown) = unsafe content.page.keys.search(key)
+            return isKnown ? body(content.page, place) : nil
+        }
+    }
+
+    /// Nil if the key does not exist at that revision.
+    func version(of key: UnsafeRawBufferPointer, at revision: Int64) -> IndexedVersion? {
+        unsafe withPage(of: key) { $0.version($1, at: revision) }
+    }
+
+    /// Whether the index has this change, and a compaction keeps it.
+    func keeps(_ change: IndexedChange, of key: UnsafeRawBufferPointer, compactedAt compaction: Int64) -> Bool {
+        unsafe withPage(of: key) { page, place in
+            let history = page.history(place, upTo: change.revision, compactedAt: compaction)
+            return page.changes[history].last { $0.id <= change.id } == change
+        } ?? false
+    }
+
+    /// Calls `body` with each key of a range, whether it still exists or not, its page, and its position there.
+    /// - Returns: false as soon as `body` does.
+    @discardableResult @inline(__always)
+    func forEachKey(
+        in range: KeyRange, _ body: (UnsafeRawBufferPointer, IndexPage, Int) throws(StateError) -> Bool
+    ) throws(StateError) -> Bool {
+        var scratch = ByteScratch()
+        return try forEachPage(in: range) { page, places throws(StateError) in
+            for place in places {
+                guard try unsafe body(page.keys.key(place, in: &scratch), page, place) else { return false }
+            }
+            return true
+        }
+    }
+
+    /// The same for all keys of the range that share a page.
+    func forEachPage(
+        in range: KeyRange, _ body: (IndexPage, Range<Int>) throws(StateError) -> Bool
+    ) throws(StateError) -> Bool {
+        try root.forEachPage(from: range.key, to: range.bound, body)
+    }
+
+    func count(_ range: KeyRange, at revision: Int64) -> Int {
+        root.count(from: range.key, to: range.bound, at: revision)
+    }
+
+    // MARK: Adding
+
+    /// What has become of a node to which a change was added.
+    private enum Growth {
+        /// It has this many more live keys.
+        case inPlace(Int)
+        case replaced(IndexNode, next: Branch?)
+    }
+
+    /// Adds a change. No earlier change may follow it.
+    mutating func add(_ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ attributes: KeyAttributes) {
+        guard case .replaced(let node, let next) = unsafe add(key, change, attributes, below: root) else { return }
+        root = next.map { IndexNode([Branch(start: [], node: node), $0]) } ?? node
+    }
+
+    private func add(
+        _ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ attributes: KeyAttributes, below node: IndexNode
+    ) -> Growth {
+        if node.isLeaf {
+            let (difference, isFull) = node.content.withLock { content in
+                let difference = unsafe content.page.add(key, change, attributes)
+                content.note(difference, at: change.revision)
+                return (difference, content.page.count > 1 && limits.isExceeded(by: content.page))
+            }
+            return isFull ? split(node.page) : .inPlace(difference)
+        }
+        let place = unsafe node.place(of: key)
+        switch unsafe add(key, change, attributes, below: node.children[place]) {
+        case .inPlace(let difference):
+            if difference != 0 { node.content.withLock { $0.note(difference, at: change.revision) } }
+            return .inPlace(difference)
+        case .replaced(let child, let next): return replace(childAt: place, of: node, by: child, next)
+        }
+    }
+
+    private func split(_ page: IndexPage) -> Growth {
+        let half = page.count / 2
+        let left = page.part(0..<half)
+        // Keep new keys away from a key with very many changes, which each split would copy.
+        let start = limits.isExceeded(by: left) ? page.keys[half - 1] + [0] : page.keys[half]
+        return .replaced(IndexNode(left), next: Branch(start: start, node: IndexNode(page.part(half..<page.count))))
+    }
+
+    private func replace(childAt place: Int, of node: IndexNode, by child: IndexNode, _ next: Branch?) -> Growth {
+        var (children, separators) = (node.children, node.separators)
+        children[place] = child
+        if let next {
+            children.insert(next.node, at: place + 1)
+            unsafe next.start.withUnsafeBytes { unsafe separators.insert($0, at: place) }
+        }
+        guard children.count > limits.children else { return .replaced(IndexNode(children, separators), next: nil) }
+        let half = children.count / 2
+        let right = IndexNode(Array(children[half...]), separators.part(half..<separators.count))
+        return .replaced(
+            IndexNode(Array(children[..<half]), separators.part(0..<half - 1)),
+            next: Branch(start: separators[half - 1], node: right))
+    }
+
+    // MARK: Compacting
+
+    /// Removes what a compaction does not keep from the leaf of `key` and its siblings.
+    /// - Parameter removed: is called with each change that goes.
+    /// - Returns: the key to continue with; nil at the end.
+    mutating func prune(from key: [UInt8], compactedAt compaction: Int64, removed: (IndexedChange) -> Void) -> [UInt8]?
+    {
+        var next: [UInt8]?
+        /// Nil if nothing is left.
+        func pruned(_ node: IndexNode) -> IndexNode? {
+            guard let first = node.children.first, !first.isLeaf else {
+                let pages = (node.isLeaf ? [node] : node.children).map(\.page)
+                guard let leaves = leaves(keptOf: pages, compaction, removed) else { return node }
+                return leaves.isEmpty ? nil : IndexNode(leaves)
+            }
+            let place = node.place(of: key)
+            if place < node.separators.count { next = node.separators[place] }
+            var children = node.children
+            if let child = pruned(children[place]) {
+                if child === children[place] { return node }
+                children[place] = child
+                return IndexNode(children, node.separators)
+            }
+            let others = children.indices.filter { $0 != place }
+            guard !others.isEmpty else { return nil }
+            return IndexNode(
+                others.map { children[$0] }, SortedKeys(others.dropFirst().map { node.separators[$0 - 1] }))
+        }
+        root = pruned(root) ?? IndexNode(IndexPage())
+        while root.children.count == 1 { root = root.children[0] }
+        return next
+    }
+
+    /// Packs what is kept into new leaves; nil if everything is kept.
+    private func leaves(keptOf pages: [IndexPage], _ compaction: Int64, _ removed: (IndexedChange) -> Void) -> [Branch]?
+    {
+        let isAllKept = pages.allSatisfy { page in
+            (0..<page.count).allSatisfy { page.history($0, compactedAt: compaction) == page.history($0) }
+        }
+        if isAllKept { return nil }
+        var builder = Builder(limits: limits)
+        var scratch = ByteScratch()
+        for page in pages {
+            for place in 0..<page.count {
+                let kept = page.history(place, compactedAt: compaction)
+                for gone in page.history(place).lowerBound..<kept.lowerBound { removed(page.changes[gone]) }
+                if kept.isEmpty { continue }
+                unsafe builder.append(page.keys.key(place, in: &scratch), page.changes[kept], page.attributes[place])
+            }
+        }
+        builder.closePage()
+        return builder.leaves
+    }
+
+    // MARK: Building
+
+    /// Makes an index of keys that come in order.
+    struct Builder {
+        private let limits: IndexLimits
+        fileprivate var leaves: [IndexNode.Branch] = []
+        private var page = IndexPage()
+
+        init(limits: IndexLimits) { self.limits = limits }
+
+        mutating func append(
+            _ key: UnsafeRawBufferPointer, _ history: ArraySlice<IndexedChange>, _ attributes: KeyAttributes
+        ) {
+            // Leave room for changes, or the next put to each page would split it.
+            if page.count == limits.pageKeys || page.changes.count + history.count > limits.pageChanges * 3 / 4
+                || page.keys.byteCount + key.count > limits.pageKeyBytes
+            {
+                closePage()
+            }
+            unsafe page.append(key, history, attributes)
+        }
+
+        fileprivate mutating func closePage() {
+            guard page.count > 0 else { return }
+            leaves.append(Branch(start: page.keys[0], node: IndexNode(page.part(0..<page.count))))
+            page = IndexPage()
+        }
+
+        mutating func finish() -> KeyIndex {
+            closePage()
+            var level = leaves
+            while level.count > 1 {
+                level = stride(from: 0, to: level.count, by: limits.children).map {
+                    Branch(start: level[$0].start, node: IndexNode(level[$0...].prefix(limits.children)))
+                }
+            }
+            var index = KeyIndex(limits: limits)
+            if let top = level.first { index.root = top.node }
+            return index
+        }
+    }
+}
+
+extension KeyRange {
+    /// The first key after the range, never before its beginning; nil if there is none.
+    fileprivate var bound: [UInt8]? {
+        switch end {
+        case .single: key + [0]
+        case .upTo(let end): precedes(end, key) ? key : end
+        case .fromKey: nil
+        }
+    }
+
+    static func from(_ key: [UInt8]) -> KeyRange { KeyRange(key: key, end: .fromKey) }
+}
