@@ -3,6 +3,7 @@
 import os
 import pathlib
 import random
+import re
 import shutil
 import signal
 import socket
@@ -339,11 +340,11 @@ class StartUp(unittest.TestCase):
 
     def test_flipped_bits_in_a_rows_revision(self):
         """A row that seems older or newer than it is would let an older value be told."""
-        self.flip_in_newest_row(range(5, 13), bits=(0x01, 0x80))
+        self.flip_in_newest_row(range(0, 8), bits=(0x01, 0x80))
 
-    def test_flipped_bits_in_a_rows_key(self):
-        """A row that seems to be another key's is missing from its own."""
-        self.flip_in_newest_row(range(0, 5), bits=(0x01, 0x80))
+    def test_flipped_bits_in_a_rows_number(self):
+        """A row that seems to be another change's is missing from its own."""
+        self.flip_in_newest_row(range(8, 12), bits=(0x01, 0x80))
 
     def flip_some(self, path, check, times=30):
         chance = random.Random(f"{self.id()} {SEED}")
@@ -355,15 +356,12 @@ class StartUp(unittest.TestCase):
                 check(f"{path.name} at {at} of {end}, bit {bit:#x}")
 
     def flip_in_newest_row(self, offsets, bits):
-        """Counted from where the key of the newest version of k36 begins: the key, its terminator, the revision."""
+        """Counted from where the keys of the newest change's rows begin: its revision, and its number."""
         path = self.state / "data.mdb"
-        data = path.read_bytes()
         rows = {}
-        at = data.find(b"k36\0\1")
-        while at >= 0:
-            inverted = int.from_bytes(data[at + 5 : at + 13], "big")
-            rows.setdefault((1 << 64) - 1 - inverted, []).append(at)
-            at = data.find(b"k36\0\1", at + 1)
+        # No flags, a key of twelve bytes, and a small revision.
+        for found in re.finditer(rb"\0\0\x0c\0(\0{6}..)\0{4}", path.read_bytes(), re.DOTALL):
+            rows.setdefault(found[1], []).append(found.start(1))
         for at in rows[max(rows)]:
             for offset in offsets:
                 for bit in bits:

@@ -438,7 +438,7 @@ class Clusters(unittest.TestCase):
         for crossing in crossings:
             crossing.swallows = True
         # Long enough for the put to be sent, too short for an election.
-        cut = threading.Timer(0.3, lambda: [crossing.cut() for crossing in crossings])
+        cut = threading.Timer(0.15, lambda: [crossing.cut() for crossing in crossings])
         cut.start()
         text = "etcdserver: request timed out, possibly due to connection lost"
         raise_all(self, [Row("put", UNAVAILABLE, text, KV + "Put", PUT)], ours[0], etcd and etcd[0])

@@ -3,9 +3,7 @@ import MartletClient
 import Testing
 
 extension ClusterTests {
-    @Test func `a data directory that is not the member's own, or not whole, is refused and left as it is`()
-        async throws
-    {
+    @Test func `a data directory that is in use is refused, and one that is not whole is repaired`() async throws {
         try await withCluster { cluster in
             let (first, second, third) = (cluster.members[0], cluster.members[1], cluster.members[2])
             let client = first.client()
@@ -23,26 +21,14 @@ extension ClusterTests {
                 unchanged: "\(cluster.directory)/nothing")
             try second.checkRunning()
 
-            third.kill()
-            // Half deleted, either half.
-            let aside = "\(cluster.directory)/aside"
-            let files = FileManager.default
-            try files.moveItem(atPath: third.logDirectory, toPath: aside)
-            try await cluster.expectRefusal(of: third, saying: [third.dataDirectory, "holds a state without its log"])
-            try files.moveItem(atPath: aside, toPath: third.logDirectory)
-            try files.moveItem(atPath: third.stateDirectory, toPath: aside)
-            try await cluster.expectRefusal(
-                of: third, saying: [third.dataDirectory, "holds a log without its state"])
-            try files.moveItem(atPath: aside, toPath: third.stateDirectory)
+            for part in [third.logDirectory, third.stateDirectory, "\(third.dataDirectory)/member/directory"] {
+                third.kill()
+                try FileManager.default.removeItem(atPath: part)
+                try cluster.start(third)
+                try await cluster.waitUntilReady()
+                _ = try await cluster.waitUntilAgreed()
+            }
 
-            let register = "\(third.dataDirectory)/member/directory"
-            try files.moveItem(atPath: register, toPath: aside)
-            try await cluster.expectRefusal(of: third, saying: [third.dataDirectory, "has lost its file"])
-            try files.moveItem(atPath: aside, toPath: register)
-
-            // Nothing that was refused has done harm.
-            try cluster.start(third)
-            try await cluster.waitUntilReady()
             try await client.put("kept/last", "1")
             await client.shutdown()
             let agreement = try await cluster.waitUntilAgreed()

@@ -386,7 +386,7 @@ enum ServerFlags {
                 + "others have does not start."),
         flag(
             "scrub-percent", .features, .number("percent", 0...100, \.scrubPercent), default: "2",
-            "The share of the time in which one thread reads log and state to find damage. 0: never."),
+            "The share of the time in which one thread looks for damage. 0: only after a snapshot has failed."),
         flag(
             "corrupt-check-time", .features, .duration(\.corruptCheckTime), default: "0s",
             "How often the leader compares all members' data, and raises the alarm CORRUPT where it differs. "

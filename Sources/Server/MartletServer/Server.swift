@@ -246,7 +246,6 @@ package final class Server: Sendable {
                 upkeep.look()
             }
         }
-        guard configuration.scrubPercent > 0 else { return [upkeeping] }
         let scrubber = Scrubber(
             node: replica.node, engines: directory.engines, percent: configuration.scrubPercent, logger: logger)
         return [upkeeping, BackgroundThread(name: "scrub", scrubber.run)]

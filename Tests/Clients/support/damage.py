@@ -18,24 +18,15 @@ def change_value(directory, key, old, new):
     changed = 0
     for path in pathlib.Path(directory).rglob("data.mdb"):
         content = bytearray(path.read_bytes())
-        at = 0
-        while True:
-            # A row of `versions` begins with the key; in a page its value follows.
-            at = content.find(key + b"\0\1", at)
-            if at < 0:
-                break
-            row = bytes(content[at : at + len(key) + 2 + 12])
-            record = at + len(row)
-            at += 1
-            if content[record + 4] != 0x3C:
-                continue
-            value = content.find(old, record, record + 40)
-            if value < 0:
-                continue
-            content[value : value + len(new)] = new
-            body = bytes(content[record + 4 : value + len(new)])
-            content[record : record + 4] = struct.pack("<I", crc32c(row + body))
-            changed += 1
+        for value in _places(content, old):
+            # In a page, a record follows its row's key. Only its checksum says whose it is.
+            for record in range(value - 35, value - 7):
+                name = key + b"\0\1" + bytes(byte ^ 0xFF for byte in content[record - 12 : record])
+                head = name + content[record + 4 : value]
+                if content[record : record + 4] == struct.pack("<I", crc32c(head + old)):
+                    content[value : value + len(new)] = new
+                    content[record : record + 4] = struct.pack("<I", crc32c(head + new))
+                    changed += 1
         path.write_bytes(content)
     return changed
 

@@ -58,6 +58,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     /// The write of a snapshot that is being installed. First the state is replaced, then this write goes to the log.
     /// Later writes wait in `heldWrites`.
     private var installing: WriteID?
+    /// Whether a silent leader gets the whole election timeout. After heavy writes, it is probably only busy.
+    private var isPatient = false
     private var heldWrites: [LogInput] = []
     /// Peers whose appends need entries from disk. Later appends to the same peer wait here, so that they keep their
     /// order.
@@ -154,6 +156,10 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         // time. A follower must not campaign because of time in which it could not receive anything.
         let isCounting = status.role == .leader && !options.leaseIgnoresPause
         let ticks = isCounting ? min(missed, UInt64(options.electionTicks)) : 1
+        if options.suspectsEarly, isPatient != (now < heavyUntil) {
+            isPatient.toggle()
+            core.step(.optionsChanged(coreOptions), into: &effects)
+        }
         for _ in 0..<ticks { core.step(.tick, into: &effects) }
         nextTick = due + missed * options.tickNanoseconds
         // Nobody announces that a leader has given up a transfer and accepts proposals again.
@@ -230,10 +236,16 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         }
     }
 
+    private var coreOptions: RaftCore.Options {
+        var options = options
+        if isPatient { options.suspectsEarly = false }
+        return options.core
+    }
+
     private func change(to new: NodeOptions, now: UInt64) -> OptionsConclusion {
         if let reason = new.inconsistency(replacing: options) { return .refused(reason) }
         options = new
-        core.step(.optionsChanged(new.core), into: &effects)
+        core.step(.optionsChanged(coreOptions), into: &effects)
         cache.limitBytes = new.entryCacheBytes
         // Events that are scheduled with the old intervals must not come later than with the new ones.
         nextTick = nextTick.map { min($0, now + new.tickNanoseconds) }

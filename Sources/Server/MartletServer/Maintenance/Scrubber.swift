@@ -22,11 +22,12 @@ struct Scrubber: Sendable {
         var keepFailing = false
         while thread.sleep(for: Self.rest) {
             let failedBefore = node.published.status.failedSnapshots
+            guard percent > 0 || failedBefore > failedSnapshots else { continue }
             var stepStart = ContinuousClock.now
             do {
                 try pass {
                     let isUrgent = !keepFailing && node.published.status.failedSnapshots > failedSnapshots
-                    let share = isUrgent ? max(percent, Self.urgentPercent) : percent
+                    let share = isUrgent ? max(percent, Self.urgentPercent) : max(1, percent)
                     // A step during which the whole process stood still must not cause a long pause.
                     let taken = min(.now - stepStart, Duration.milliseconds(100))
                     defer { stepStart = .now }

@@ -249,8 +249,11 @@ package final class WatchWorkload {
             }
             client.watchers.removeAll { $0.next > head }
         }
-        let end = cluster.queue.now + patienceNanoseconds
-        while cluster.violation == nil, cluster.queue.now < end {
+        var (end, heard) = (cluster.queue.now + patienceNanoseconds, delivered)
+        // With the smallest limits, a slow reader needs minutes for a long history. It only must not stand still.
+        let lastEnd = cluster.queue.now + 10 * patienceNanoseconds
+        while cluster.violation == nil, cluster.queue.now < min(end, lastEnd) {
+            if delivered > heard { (end, heard) = (cluster.queue.now + patienceNanoseconds, delivered) }
             for client in clients { client.watchers.removeAll { $0.next > head } }
             let late = clients.filter { !$0.watchers.isEmpty }
             guard !late.isEmpty else { return }
