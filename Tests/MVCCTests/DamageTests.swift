@@ -150,6 +150,9 @@ import Testing
             #expect(throws: StateError.self) { try state.meta("members/1") }
             #expect(throws: StateError.self) { try state.metas(prefix: "members/") }
         }
+        let hidden = try #require(try moved(member, .meta, row: 1, bit: 7))
+        #expect(throws: StateError.self) { try State(store: LayeredStore(engine: hidden)).check() }
+        #expect(throws: StateError.self) { try scrub(hidden) }
         // Under another name it is not believed either.
         let engine = try #require(try moved(member, .meta, row: 1, bit: 9 * 8))
         let state = try State(store: LayeredStore(engine: engine))

@@ -37,6 +37,13 @@ extension State {
                     + (stored.count == indexed.count ? " others" : ""))
         }
         try checkLeases(attached)
+        // A row whose key is damaged is not found by its name, and would only be missing.
+        let small = view.makeCursor(.meta)
+        var more = small.first()
+        while more {
+            try unsafe StateScrub.verify(meta: small.key, small.value)
+            more = small.next()
+        }
         return index.count(.from([]), at: row.revision.rawValue)
     }
 

@@ -39,10 +39,7 @@ package struct StateScrub: Sendable {
                 }
                 if table == .versions { try unsafe RevisionRow(key, counterparts.value).verify(version: key, value) }
             case .leases: _ = try unsafe LeaseRow.content(key, value)
-            case .meta where unsafe key.elementsEqual(StateRow.rowKey): _ = try unsafe StateRow(decoding: Array(value))
-            case .meta where unsafe key.first == IndexCheckpoint.marker:
-                _ = try unsafe IndexCheckpoint.content(ofPiece: key, value)
-            case .meta: _ = try unsafe MetaName(bytes: Array(key.dropFirst())).value(ofRow: Array(value))
+            case .meta: try unsafe Self.verify(meta: key, value)
             case .auth: break
             }
             budget -= key.count + value.count + Self.rowOverheadBytes
@@ -53,5 +50,13 @@ package struct StateScrub: Sendable {
         tables.removeFirst()
         place = []
         return !tables.isEmpty
+    }
+
+    static func verify(meta key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(StateError) {
+        if unsafe key.elementsEqual(StateRow.rowKey) {
+            _ = try unsafe StateRow(decoding: Array(value))
+        } else if unsafe !SealedRow.isIntact(key, value) {
+            throw .corrupt(unsafe "meta: the checksum of row \(hex(key)) is wrong")
+        }
     }
 }
