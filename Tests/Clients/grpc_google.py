@@ -1,10 +1,11 @@
 """Google's gRPC client in C, which is strict where Go's is lenient."""
 
 import sys
+import time
 import unittest
 
 from support import protobuf
-from support.processes import MARTLET, ROOT, Member, scratch
+from support.processes import MARTLET, ROOT, Cluster, Member, scratch
 from support.protobuf import put_request, range_request
 
 sys.path.insert(0, str(ROOT / ".tools/python"))
@@ -36,6 +37,26 @@ class GoogleClient(unittest.TestCase):
         self.call("Put", put_request(b"g", b"v"))
         answer = protobuf.parse(self.call("Range", range_request(b"g")))
         self.assertEqual(protobuf.get(protobuf.parse(answer[2][0]), 5), b"v")
+
+    def test_a_call_that_waits_for_a_lock_outlasts_its_member(self):
+        cluster = Cluster(MARTLET, "google-locks").start().wait_ready()
+        self.addCleanup(cluster.kill)
+        endpoints = [member.endpoint for member in cluster.members]
+        # The waiter takes the first member that answers.
+        holder, waiter = (
+            self.enterContext(grpc.insecure_channel("ipv4:" + ",".join(some), [("grpc.enable_http_proxy", 0)]))
+            for some in (endpoints[2:], endpoints)
+        )
+        for lease in (1, 2):
+            holder.unary_unary("/etcdserverpb.Lease/LeaseGrant")(protobuf.message({1: 600, 2: lease}), 10)
+        holder.unary_unary("/v3lockpb.Lock/Lock")(protobuf.message({1: b"l", 2: 1}), 10)
+        waiting = waiter.unary_unary("/v3lockpb.Lock/Lock").future(protobuf.message({1: b"l", 2: 2}), 30)
+        time.sleep(0.5)
+        cluster.members[0].stop()
+        self.assertFalse(waiting.done())
+        holder.unary_unary("/v3lockpb.Lock/Unlock")(protobuf.message({1: b"l/1"}), 10)
+        self.assertEqual(protobuf.get(protobuf.parse(waiting.result()), 2), b"l/2")
+        self.assertIn(2, protobuf.parse(holder.unary_unary("/etcdserverpb.KV/Range")(range_request(b"l/2"), 10)))
 
     def test_compression(self):
         for compression in (grpc.Compression.Gzip, grpc.Compression.NoCompression):

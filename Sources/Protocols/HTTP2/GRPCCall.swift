@@ -191,6 +191,15 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         finish(status, httpStatus: 200)
     }
 
+    /// Ends a call that has left no trace. gRPC's libraries repeat it by themselves, on another connection if this one
+    /// is going away (gRFC A6, transparent retries).
+    package func refuse() {
+        guard beginReply(), let connection else { return }
+        cancelHandler = nil
+        ended(.unavailable)
+        connection.reset(self, .refusedStream)
+    }
+
     private func finish(_ status: GRPCStatus, httpStatus: Int, extra: [(name: String, value: [UInt8])] = []) {
         guard let connection else { return }
         if hasSentHeaders {

@@ -2,6 +2,8 @@ import EtcdErrors
 import HTTP2
 import MVCC
 import NIOCore
+import RaftCore
+import RaftRuntime
 import Replica
 import StoreAccess
 
@@ -30,6 +32,7 @@ final class QueueWaiter: LongCall, @unchecked Sendable {  // used on its event l
     private static let sessionTTL: Int64 = 60
 
     private let call: GRPCCall
+    private let store: LocalStore
     private let client: StoreClient
     private let prefix: QueuePrefix
     private let purpose: Purpose
@@ -41,6 +44,8 @@ final class QueueWaiter: LongCall, @unchecked Sendable {  // used on its event l
     private var isLeaseOwn = false
     /// Where the key was created; nil while it is not there.
     private var created: Revision?
+    /// The member stops, and the client will stand in line at another one, with the same key.
+    private var isMoving = false
 
     /// - Parameter lease: `.none` for one that is made for the call.
     init(
@@ -48,6 +53,7 @@ final class QueueWaiter: LongCall, @unchecked Sendable {  // used on its event l
         requestBytes: Int
     ) {
         self.call = call
+        self.store = store
         client = store.client(on: call.eventLoop)
         self.prefix = prefix
         self.purpose = purpose
@@ -63,9 +69,10 @@ final class QueueWaiter: LongCall, @unchecked Sendable {  // used on its event l
             do throws(StoreError) {
                 let place = try await win()
                 if let place, !Task.isCancelled { return won(place) }
-                end(lost)
+                if isMoving { move() } else { end(lost) }
             } catch {
-                end(error)
+                // A removal might come late, so the key of a call that moves stays, as if this member had died.
+                if isMoving { call.finish(GRPCStatus(ofLock: error)) } else { end(GRPCStatus(ofLock: error)) }
             }
         }
         call.onCancel { [self] in leave() }
@@ -73,7 +80,22 @@ final class QueueWaiter: LongCall, @unchecked Sendable {  // used on its event l
 
     var needsLeader: Bool { false }
 
-    func end(_ error: StoreError) { end(GRPCStatus(ofLock: error)) }
+    func end(_ error: StoreError) {
+        guard error == .undecided(.stopped), store.cluster.configuration.voters.count > 1 else {
+            return end(GRPCStatus(ofLock: error))
+        }
+        // The key may still be on its way into the line, so the task must end first.
+        isMoving = true
+        task?.cancel()
+    }
+
+    /// The key must be gone before the client hears of it: a late removal would take the lock from it.
+    private func move() {
+        leave { [call] isGone in
+            if isGone, !call.isForwarded { return call.refuse() }
+            call.finish(GRPCStatus(ofLock: .undecided(.stopped)))
+        }
+    }
 
     private func end(_ status: GRPCStatus) {
         leave()
@@ -151,17 +173,19 @@ final class QueueWaiter: LongCall, @unchecked Sendable {  // used on its event l
     }
 
     /// Takes back what has been put down for this call. Where it cannot be done now, the end of the lease does it.
-    private func leave() {
+    private func leave(then done: @escaping (_ isGone: Bool) -> Void = { _ in }) {
         task?.cancel()
         // As the member: what the call has put down goes, even if its user has lost the right to it.
         if isLeaseOwn {
             isLeaseOwn = false
-            client.revoke(lease, as: .member)
+            client.revoke(lease, as: .member) { done((try? $0.get()) != nil) }
         } else if let created {
             self.created = nil
             let key = prefix.key(of: lease)
             let removal = Transaction(ifCreated: key, at: created, then: [.delete(DeleteOperation(KeyRange(key: key)))])
-            client.transaction(removal, as: .member) { _ in }
+            client.transaction(removal, as: .member) { done((try? $0.get()) != nil) }
+        } else {
+            done(true)
         }
     }
 }
