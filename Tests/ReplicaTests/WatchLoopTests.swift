@@ -99,6 +99,23 @@ import Testing
             ])
     }
 
+    @Test func `all loops share the memory for watchers`() throws {
+        let store = try WatchedStore()
+        let limits = WatchLimits(memoryBytes: 2_048, loopCount: 2)
+        let (first, second) = (HandDrivenLoop(store, limits: limits), HandDrivenLoop(store, limits: limits))
+        let (holder, reader) = (Reader(), Reader())
+        let (held, stream) = (first.loop.open(holder), second.loop.open(reader))
+        first.loop.create(watch("a"), on: held)
+        second.loop.create(watch("a"), on: stream)
+        var own = watch("a")
+        own.wantsEncoded = false
+        first.loop.create(own, on: held)
+        #expect(holder.notices == [.created(id: 0), .created(id: 1)])
+        first.loop.close(held)
+        second.loop.create(watch("a"), on: stream)
+        #expect(reader.notices == [.refused(.noMemory), .created(id: 0)])
+    }
+
     @Test func idsAndCancellation() throws {
         let store = try WatchedStore()
         let hand = HandDrivenLoop(store)

@@ -218,6 +218,7 @@ extension WatchRefusal {
         case .negativeStart: EtcdError.compacted.message
         case .emptyRange: "mvcc: watcher range is empty"
         case .duplicateID: "mvcc: duplicate watch ID provided on the WatchStream"
+        case .noMemory: "martlet: too many watchers for the memory of this member"
         case .tooMany: "martlet: too many watchers on this stream"
         }
     }

@@ -83,7 +83,7 @@ package final class Server: Sendable {
         // Made now: where it is first asked for when there are no descriptors left, the process ends.
         _ = MultiThreadedEventLoopGroup.singleton
         let connections = ConnectionLimit(
-            countMax: descriptorsMax - DescriptorLimit.reserved(of: descriptorsMax),
+            countMax: ConnectionLimit.countMax(descriptors: descriptorsMax, memoryBytes: MemoryLimit.bytes),
             addresses: configuration.addressLimits, logger: logger)
         let server = try Server(
             configuration: configuration, logger: logger, signals: signals, connections: connections)
@@ -390,6 +390,7 @@ extension LocalStore {
         stateSize: @escaping @Sendable () -> (total: Int, inUse: Int)
     ) {
         var watchOptions = WatchOptions()
+        watchOptions.limits = WatchLimits(memoryBytes: MemoryLimit.bytes, loopCount: eventLoops.count)
         watchOptions.limits.fragmentBytesMax = configuration.maxRequestBytes
         watchOptions.electionTimeout = .milliseconds(Int64(configuration.electionTimeoutMilliseconds))
         // As etcd counts: whole ticks, then whole seconds.

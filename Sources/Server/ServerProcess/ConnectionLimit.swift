@@ -80,6 +80,12 @@ package final class ConnectionLimit: Sendable {
         self.logger = logger
     }
 
+    /// As many as there are descriptors for, and as fit into half of the memory while they are idle.
+    package static func countMax(descriptors: Int, memoryBytes: Int) -> Int {
+        let idleBytes = 32 << 10
+        return min(descriptors - DescriptorLimit.reserved(of: descriptors), memoryBytes / 2 / idleBytes)
+    }
+
     package var count: Int { state.withLock { $0.count } }
 
     /// Sets up a listening channel, on its event loop.
@@ -105,7 +111,7 @@ package final class ConnectionLimit: Sendable {
         }
         if isNews {
             logger.warning(
-                "no more connections are accepted until others are closed: the limit of open files is reached",
+                "no more connections are accepted until others are closed: open files or memory allow no more",
                 metadata: ["connections": "\(countMax)"])
         }
         return hasRoom

@@ -41,6 +41,8 @@ package final class WatchFeed: Sendable {
     private let inboxes = Mutex<[WatchInbox]>([])
     /// Whether `inboxes` has any elements. The thread that applies entries can read this without the lock.
     private let hasSubscribers = Atomic<Bool>(false)
+    /// The watchers of all subscribers.
+    let watcherCount = Atomic(0)
 
     package init() {}
 

@@ -20,6 +20,8 @@ package struct WatchLimits: Sendable {
     // MARK: Watchers
 
     package var watchersPerStreamMax = 1 << 18
+    /// Of all event loops together.
+    package var watchersMax = Int.max
     /// How many groups of watchers may read history at the same time, each from another revision. If there are as many,
     /// new watchers wait until a group has caught up.
     package var cohortsMax = 4
@@ -44,4 +46,11 @@ package struct WatchLimits: Sendable {
     package var loopPendingBytesMax = 128 << 20
 
     package init() {}
+
+    /// Gives a quarter of the memory to watchers, and an eighth to events that wait, however many loops share it.
+    package init(memoryBytes: Int, loopCount: Int) {
+        let watcherBytes = 512
+        watchersMax = memoryBytes / 4 / watcherBytes
+        loopPendingBytesMax = min(loopPendingBytesMax, max(streamPendingBytesMax, memoryBytes / 8 / loopCount))
+    }
 }

@@ -1,4 +1,5 @@
 package import MVCC
+internal import Synchronization
 
 /// Manages all watchers of one event loop. It takes events from the feed or from history, and sends them to the outlets
 /// of the streams.
@@ -50,7 +51,9 @@ package final class WatchLoop {
         package var faults: HistoryFaults = []
     #endif
 
-    package private(set) var watcherCount = 0
+    package private(set) var watcherCount = 0 {
+        didSet { feed.watcherCount.add(watcherCount - oldValue, ordering: .relaxed) }
+    }
     /// How many gaps the feed has had.
     package private(set) var gaps = 0
 
@@ -110,6 +113,10 @@ package final class WatchLoop {
         guard request.start.rawValue >= 0 else { return refuse(.negativeStart) }
         if case .upTo(let end) = request.range.end, !precedes(request.range.key, end) { return refuse(.emptyRange) }
         guard stream.watchers.count < limits.watchersPerStreamMax else { return refuse(.tooMany) }
+        // The member's own services have one watcher for each call, and cannot do without it.
+        guard !request.wantsEncoded || feed.watcherCount.load(ordering: .relaxed) < limits.watchersMax else {
+            return refuse(.noMemory)
+        }
         guard let id = stream.takeID(asked: request.id) else { return refuse(.duplicateID) }
 
         var next = request.start.rawValue > 0 ? request.start.rawValue : head.rawValue + 1

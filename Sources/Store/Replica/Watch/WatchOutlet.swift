@@ -50,6 +50,8 @@ package enum WatchRefusal: Hashable, Sendable {
     case emptyRange
     case duplicateID
     case tooMany
+    /// The member has as many watchers as its memory allows.
+    case noMemory
 }
 
 /// Sends the responses of one stream. Used only on the watch loop's thread.
