@@ -1,9 +1,9 @@
-"""RangeStream, and ranges that are read in pieces."""
+"""RangeStream, and ranges and histories that are read in pieces."""
 
 import time
 import unittest
 
-from support import http2
+from support import http2, protobuf
 from support.processes import MARTLET, Member, scratch
 from support.protobuf import compaction_request, get, op_put, op_range, parse, put_request, range_request, txn_request
 
@@ -104,3 +104,23 @@ class Lists(unittest.TestCase):
                 for answer in (alone, parse(get(parse(get(transaction, 3)), 1))):
                     self.assertTrue(keys(answer) == expected)
                     self.assertEqual((get(answer, 3), get(answer, 4)), ("limit" in options, len(KEYS)))
+
+
+class Histories(unittest.TestCase):
+    def test_calls_are_answered_while_a_watcher_reads_a_long_history(self):
+        member = Member(MARTLET, "history", scratch("history")).start()
+        self.addCleanup(member.kill)
+        connection = self.enterContext(http2.Connection(member.client_port))
+        many = txn_request(success=[op_put(key, b"v") for key in KEYS[:125]])
+        for _ in range(8_000):
+            connection.call(KV + "Txn", many)
+        connection.call(KV + "Put", put_request(b"watched", b"at last"))
+
+        stream = connection.open("/etcdserverpb.Watch/Watch")
+        create = protobuf.message({1: protobuf.message({1: b"watched", 3: 1})})
+        connection.send(stream, http2.grpc_frame(create))
+        calls = 0
+        while len(connection.replies[stream].messages) < 2:
+            connection.call(KV + "Range", range_request(b"watched"))
+            calls += 1
+        self.assertGreater(calls, 4)

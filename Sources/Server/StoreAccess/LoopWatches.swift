@@ -38,6 +38,12 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
     /// Long pieces of the arena that was sent from last: one copy serves all that get them.
     private var copied: (arenaNumber: UInt64, pieces: [Range<Int>: ByteBuffer]) = (0, [:])
 
+    /// The time that turns have taken since the last pause.
+    private var busy = TimeAmount.zero
+    private var isPaused = false
+
+    private static let busyMax = TimeAmount.milliseconds(4)
+    private static let pause = TimeAmount.microseconds(50)
     /// As in etcd.
     private static let checksWithoutLeaderMax = 3
 
@@ -56,7 +62,20 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
             failed: { [node = shared.node] in node.fail(NodeFailure(part: .engine, reason: "\($0)")) })
     }
 
+    /// An event loop looks at its sockets only when it has no task left. So turns pause now and then: otherwise a
+    /// watcher that reads a long history would keep all other clients of the loop waiting.
     private func takeTurn() {
+        guard !isPaused else { return }
+        guard busy < Self.busyMax else {
+            (isPaused, busy) = (true, .zero)
+            eventLoop.scheduleTask(in: Self.pause) { [self] in
+                isPaused = false
+                takeTurn()
+            }
+            return
+        }
+        let start = eventLoop.now
+        defer { busy += eventLoop.now - start }
         shared.batches.begin(on: eventLoop)
         judgeAnew()
         loop.takeTurn()

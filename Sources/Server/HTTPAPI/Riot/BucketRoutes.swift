@@ -126,7 +126,8 @@ struct BucketRoutes: Sendable {
         guard !call.request.cancellation.isCancelled else {
             return call.respond(RiotReturn.failed(.tooManyRequests))
         }
-        call.eventLoop.execute { [count] in goOn(count, call, done) }
+        // With a delay, because an event loop looks at its sockets only when it has no task left.
+        call.eventLoop.scheduleTask(in: .microseconds(50)) { [count] in goOn(count, call, done) }
     }
 
     // MARK: Keys
