@@ -10,7 +10,7 @@ struct Slots<Value> {
 
     var count: Int { slots.count - free.count }
 
-    mutating func insert(_ value: Value) -> UInt64 {
+    mutating func insert(_ value: consuming Value) -> UInt64 {
         let place: UInt32
         if let reused = free.popLast() {
             place = reused
@@ -26,8 +26,7 @@ struct Slots<Value> {
     mutating func remove(_ token: UInt64) -> Value? {
         let place = Int(token & 0xffff_ffff)
         guard place < slots.count, slots[place].generation == UInt32(token >> 32) else { return nil }
-        guard let value = slots[place].value else { return nil }
-        slots[place].value = nil
+        guard let value = slots[place].value.take() else { return nil }
         free.append(UInt32(place))
         return value
     }

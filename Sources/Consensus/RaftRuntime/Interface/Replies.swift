@@ -44,6 +44,7 @@ package struct Reply<Answer: Sendable>: Sendable {
     package var token: UInt64
     package var answer: Result<Answer, RequestFailure>
 
+    @inline(__always)
     package init(token: UInt64, answer: Result<Answer, RequestFailure>) {
         self.token = token
         self.answer = answer
@@ -93,6 +94,13 @@ struct ReplyBatch<Answer: Sendable> {
 
     mutating func add(_ proposal: PendingProposal, _ answer: Result<Answer, RequestFailure>) {
         pile(of: proposal.sink) { proposal.ticket() }.add(Reply(token: proposal.token, answer: answer))
+    }
+
+    /// Adds replies that all go to the sink of this proposal.
+    mutating func add(_ replies: [Reply<Answer>], like proposal: PendingProposal) {
+        let pile = pile(of: proposal.sink) { proposal.ticket() }
+        if pile.count == 0 { pile.replies = replies } else { pile.replies += replies }
+        pile.count += replies.count
     }
 
     private mutating func pile(of sink: AnyObject, _ ticket: () -> Ticket<Answer>) -> Pile {

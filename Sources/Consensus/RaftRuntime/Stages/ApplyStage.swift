@@ -13,14 +13,6 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         var published: PublishedState<Machine.View>
     }
 
-    /// Proposals that went to the leader together.
-    private struct Submission {
-        var sequences: ClosedRange<UInt64>
-        var deadline: UInt64
-        /// If they are applied, this stage applies them in this term; nil if that is not certain.
-        var term: Term?
-    }
-
     /// The number of entries after which answers are sent and the view is published. In a long batch, the first answers
     /// must not wait for the last entry.
     private static var entriesPerPublication: Int { 512 }
@@ -33,7 +25,8 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     private var options: NodeOptions
     private let outlets: Outlets
     private var replies = ReplyBatch<Machine.Result>()
-    private var pending: [UInt64: PendingProposal] = [:]
+    private let results = AppliedResults<Machine.Result>(capacity: ApplyStage.entriesPerPublication)
+    private var pending = PendingProposals()
     /// Sorted by deadline. This is also the order of the proposals if all have the same timeout.
     private var submissions: [Submission] = []
     /// The newest term that consensus knows to be applied.
@@ -105,7 +98,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         switch input {
         case .expect(let proposals, let term, let deadline):
             guard !proposals.isEmpty else { return }
-            for place in 0..<proposals.count { pending[proposals[place].sequence] = proposals[place] }
+            pending.append(proposals)
             var place = submissions.count
             while place > 0, submissions[place - 1].deadline > deadline { place -= 1 }
             let sequences = proposals[0].sequence...proposals[proposals.count - 1].sequence
@@ -115,7 +108,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
             // A member that does not lead refuses whole messages, and each message is one submission.
             giveBack(submissions.filter { refused.contains($0.sequences.lowerBound) })
         case .refused(let sequences, let failure):
-            for sequence in sequences { settle(sequence, .failure(failure)) }
+            for sequence in sequences { refuse(sequence, failure) }
         case .apply(let entries):
             if held.isEmpty { held = entries } else { held.append(contentsOf: entries) }
             try applyHeld()
@@ -198,22 +191,22 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         guard let id = ProposalID(reading: payload), let command = ProposalID.command(of: payload) else {
             throw NodeFailure(part: .stateMachine, reason: "entry \(place.index.rawValue) is too short for a command")
         }
-        let isAwaited = id.origin == options.id && pending[id.sequence] != nil
+        let isAwaited = id.origin == options.id && pending.contains(anyOf: id.sequence...id.sequence)
         let result = try machine.apply(command, at: place, isAwaited: isAwaited)
         if isAwaited { answer(id, result) }
     }
 
-    private func answer(_ id: ProposalID, _ result: Machine.Result) {
-        if id.origin == options.id { settle(id.sequence, .success(result)) }
+    private func answer(_ id: ProposalID, _ result: consuming Machine.Result) {
+        if id.origin == options.id, let proposal = removePending(id.sequence) { results.add(result, for: proposal) }
     }
 
     /// Answers a proposal of this node, if someone still waits for it.
-    private func settle(_ sequence: UInt64, _ answer: Result<Machine.Result, RequestFailure>) {
-        if let proposal = removePending(sequence) { replies.add(proposal, answer) }
+    private func refuse(_ sequence: UInt64, _ failure: RequestFailure) {
+        if let proposal = removePending(sequence) { replies.add(proposal, .failure(failure)) }
     }
 
     private func removePending(_ sequence: UInt64) -> PendingProposal? {
-        guard let proposal = pending.removeValue(forKey: sequence) else { return nil }
+        guard let proposal = pending.remove(sequence) else { return nil }
         outlets.published.pendingProposals.subtract(1, ordering: .relaxed)
         return proposal
     }
@@ -274,6 +267,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         let view = try machine.view
         outlets.published.publish(view, applied: machine.applied.index)
         machine.didPublish(view)
+        results.move(to: &replies)
         replies.flush()
         answerReads(from: view)
     }
@@ -348,12 +342,10 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         }
         while let oldest = submissions.first, now >= oldest.deadline {
             submissions.removeFirst()
-            for sequence in oldest.sequences { settle(sequence, .failure(.timedOut)) }
+            for sequence in oldest.sequences { refuse(sequence, .timedOut) }
         }
         // Also remove groups whose proposals have all been answered, so that the list stays short.
-        while submissions.count > 64, let oldest = submissions.first,
-            !oldest.sequences.contains(where: { pending[$0] != nil })
-        {
+        while let oldest = submissions.first, !pending.contains(anyOf: oldest.sequences) {
             submissions.removeFirst()
         }
         replies.flush()
@@ -362,8 +354,8 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     private func fail(_ failure: NodeFailure) {
         guard self.failure == nil else { return }
         self.failure = failure
-        for sequence in pending.keys.sorted() { replies.add(pending[sequence]!, .failure(.stopped)) }
-        pending = [:]
+        results.move(to: &replies)
+        for proposal in pending.removeAll() { replies.add(proposal, .failure(.stopped)) }
         replies.flush()
         var answers = ReplyBatch<Machine.View>()
         for (_, tickets, _) in waitingReads { for ticket in tickets { answers.add(ticket, .failure(.stopped)) } }
@@ -391,4 +383,12 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         replies.flush()
         answers.flush()
     }
+}
+
+/// Proposals that went to the leader together.
+private struct Submission {
+    var sequences: ClosedRange<UInt64>
+    var deadline: UInt64
+    /// If they are applied, this stage applies them in this term; nil if that is not certain.
+    var term: Term?
 }

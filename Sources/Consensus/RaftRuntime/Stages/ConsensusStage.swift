@@ -665,6 +665,9 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             handedOver = commit
         }
         if !readsReady.isEmpty { answerReads() }
+        // Applied entries are kept for other members.
+        let configuration = core.currentConfiguration
+        if configuration.voters.count == 1, configuration.learners.isEmpty { cache.drop(upTo: applied) }
         cache.evict(applied: applied)
         // Tell the core which entries are no longer in memory. It requests them in pages, so that a member that is far
         // behind does not delay the others.
