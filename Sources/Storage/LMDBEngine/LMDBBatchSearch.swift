@@ -10,20 +10,29 @@ import StorageEngine
 /// Searches for many keys of a table at once.
 ///
 /// LMDB's own search waits for the memory a dozen times in a row, which is most of the cost of a list. Here all keys go
-/// down the tree side by side, so their waits overlap. The pages are not trusted: whatever is unexpected or not found
-/// is left to LMDB. ``LMDBTreeCheck`` describes their layout.
+/// down the tree side by side, so their waits overlap. And keys begin with a revision, so a key's place in a page can be
+/// estimated from the page's bounds (interpolation search).
+///
+/// The pages are not trusted: whatever is unexpected or not found is left to LMDB. ``LMDBTreeCheck`` describes their
+/// layout.
 @safe struct LMDBBatchSearch {
-    /// A binary search in one page, for the last node whose key is not greater.
+    /// A search in one page, for the last node whose key is not greater.
     private struct Lane {
         /// An offset in the map; zero when the lane has ended.
         var page: Int
-        var low = 0
+        /// The page's keys begin with numbers from `low` up to `high`. At the tree's edges, they are not known.
+        var low = Double.nan
+        var high = Double.nan
         var count = 0
+        var guess = 0
     }
 
     private static let nodeHeaderBytes = 8
     /// How much of large values the kernel is asked to read ahead.
     private static let readAheadBytesMax = 2 << 20
+
+    /// A few pages that have taken this long have come from the disk.
+    private static let diskNanoseconds = 30_000
 
     let map: UnsafeRawBufferPointer
     let pageBytes: Int
@@ -39,36 +48,39 @@ import StorageEngine
             unsafe UnsafeRawBufferPointer(start: keys.baseAddress! + place &* keyBytes, count: keyBytes)
         }
         for _ in 0..<LMDBFileCheck.depthMax where lanes.contains(where: { $0.page != 0 }) {
-            var widest = 0
+            var start: Int? = Self.now
             for place in lanes.indices where lanes[place].page != 0 {
-                let count = (min(number(at: lanes[place].page + 12), pageBytes) - LMDBFileCheck.pageHeaderBytes) / 2
-                lanes[place] = Lane(page: count > 0 ? lanes[place].page : 0, count: count)
-                if count > 1 { prefetch(node(count / 2, in: lanes[place].page)) }
-                widest = max(widest, count)
-            }
-            unsafe lanes.withUnsafeMutableBufferPointer { lanes in
-                while widest > 1 {
-                    for place in lanes.indices where unsafe lanes[place].count > 1 {
-                        unsafe halve(&lanes[place], key(place))
-                    }
-                    widest -= widest / 2
+                unsafe estimate(&lanes[place], key(place))
+                // Then the other pages are probably on the disk too, which can read them all at once.
+                if place & (place &+ 1) == 0, let began = start, Self.now - began > Self.diskNanoseconds {
+                    for lane in lanes[(place + 1)...] where lane.page != 0 { read(ahead: lane.page, bytes: pageBytes) }
+                    start = nil
                 }
             }
-            for (place, lane) in lanes.enumerated() where lane.page != 0 {
-                let node = node(lane.low, in: lane.page)
-                lanes[place] = Lane(page: 0)
+            for place in lanes.indices where lanes[place].page != 0 {
+                let (lane, sought) = (lanes[place], unsafe key(place))
+                lanes[place].page = 0
                 switch UInt16(number(at: lane.page + 10)) {
-                case LMDBFileCheck.branchFlag:
-                    let child = number(at: node) | number(at: node + 2) << 16 | number(at: node + 4) << 32
-                    lanes[place].page = offset(ofPage: UInt64(child))
-                    prefetch(lanes[place].page)
+                case LMDBFileCheck.branchFlag: lanes[place] = child(unsafe search(lane, sought), of: lane)
                 case LMDBFileCheck.leafFlag:
-                    unsafe values[place] = unsafe value(node, lane.page, key(place), &readAhead)
+                    unsafe values[place] =
+                        unsafe value(node(lane.guess, in: lane.page), lane.page, sought, &readAhead)
+                        ?? value(node(search(lane, sought), in: lane.page), lane.page, sought, &readAhead)
                 default: break
                 }
             }
         }
         return unsafe values
+    }
+
+    private static var now: Int {
+        var time = timespec()
+        unsafe clock_gettime(CLOCK_MONOTONIC, &time)
+        return time.tv_sec &* 1_000_000_000 &+ time.tv_nsec
+    }
+
+    private func read(ahead page: Int, bytes: Int) {
+        _ = unsafe madvise(UnsafeMutableRawPointer(mutating: map.baseAddress! + page), bytes, MADV_WILLNEED)
     }
 
     /// Zero if there is no such page.
@@ -95,17 +107,51 @@ import StorageEngine
         return unsafe UnsafeRawBufferPointer(rebasing: map[start..<min(start + number(at: node + 6), map.count)])
     }
 
-    /// One step of a search. It uses a sign and not a branch, which the processor would guess wrongly half of the time.
+    /// The first eight bytes of a node's key. Not for the first node.
+    private func head(_ place: Int, in page: Int) -> UInt64 {
+        let start = node(place, in: page) &+ Self.nodeHeaderBytes
+        return unsafe map.loadUnaligned(fromByteOffset: start, as: UInt64.self).bigEndian
+    }
+
     @inline(__always)
-    private func halve(_ lane: inout Lane, _ sought: UnsafeRawBufferPointer) {
-        let half = lane.count &>> 1
-        let middle = node(lane.low &+ half, in: lane.page)
-        let head = unsafe map.loadUnaligned(fromByteOffset: middle &+ Self.nodeHeaderBytes, as: Int.self).bigEndian
-        var order = unsafe sought.loadUnaligned(as: Int.self).bigEndian &- head
-        if order == 0 { order = unsafe compareKeys(sought, key(of: middle)) }
-        lane.low &+= half & ~(order &>> 63)
-        lane.count &-= half
-        prefetch(node(lane.low &+ lane.count &>> 1, in: lane.page))
+    private func estimate(_ lane: inout Lane, _ sought: UnsafeRawBufferPointer) {
+        let count = (min(number(at: lane.page + 12), pageBytes) - LMDBFileCheck.pageHeaderBytes) / 2
+        guard count > 0 else { return lane.page = 0 }
+        let middle = Double(unsafe sought.loadUnaligned(as: UInt64.self).bigEndian) + 0.5
+        var guess = (middle - lane.low) / (lane.high - lane.low) * Double(count)
+        if guess.isNaN, count > 2 {
+            let (second, last) = (Double(head(1, in: lane.page)), Double(head(count - 1, in: lane.page)))
+            guess = 1 + (middle - second) / (last - second) * Double(count - 2)
+        }
+        (lane.count, lane.guess) = (count, guess > 0 ? Int(min(guess, Double(count - 1))) : 0)
+        prefetch(node(lane.guess, in: lane.page))
+    }
+
+    /// Searches outwards from the guess with steps that double, and then by halves.
+    @inline(__always)
+    private func search(_ lane: Lane, _ sought: UnsafeRawBufferPointer) -> Int {
+        let soughtHead = unsafe sought.loadUnaligned(as: UInt64.self).bigEndian
+        var (low, high, probe, step) = (0, lane.count, max(1, lane.guess), 1)
+        while high &- low > 1 {
+            if probe <= low || probe >= high { probe = (low &+ high) &>> 1 }
+            let head = head(probe, in: lane.page)
+            let isAfter =
+                unsafe head == soughtHead
+                ? compareKeys(key(of: node(probe, in: lane.page)), sought) > 0 : head > soughtHead
+            if isAfter { (high, probe) = (probe, probe &- step) } else { (low, probe) = (probe, probe &+ step) }
+            step &*= 2
+        }
+        return low
+    }
+
+    @inline(__always)
+    private func child(_ place: Int, of lane: Lane) -> Lane {
+        let node = node(place, in: lane.page)
+        let page = offset(ofPage: UInt64(number(at: node) | number(at: node + 2) << 16 | number(at: node + 4) << 32))
+        prefetch(page)
+        return Lane(
+            page: page, low: place > 0 ? Double(head(place, in: lane.page)) : lane.low,
+            high: place + 1 < lane.count ? Double(head(place + 1, in: lane.page)) : lane.high)
     }
 
     private func value(
@@ -124,8 +170,7 @@ import StorageEngine
             // Otherwise each of its pages that is not in memory would be a read of its own.
             if count > pageBytes, readAhead > 0 {
                 readAhead -= count
-                let address = unsafe UnsafeMutableRawPointer(mutating: map.baseAddress! + first)
-                _ = unsafe madvise(address, start + count - first, MADV_WILLNEED)
+                read(ahead: first, bytes: start + count - first)
             }
         default: return nil
         }

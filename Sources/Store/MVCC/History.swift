@@ -47,6 +47,7 @@ package struct HistoryReader: Sendable {
         var changes = RevisionCursor(view.layers, from: ChangeID(revision: next, number: 0), verifiesStart: true)
         let (pairs, earlier) = (view.reader, view.reader)
         defer { withExtendedLifetime((changes, pairs, earlier)) {} }
+        var ahead = PreviousVersions()
         var rows = 0
         var last = next
         while let row = try changes.next() {
@@ -64,11 +65,51 @@ package struct HistoryReader: Sendable {
             // As in etcd, there is no lookup of the previous pair if the change has created the key.
             let isCreation = kind == .put && keyValue.createRevision == id.revision
             if interest == .changeAndPrevious, !isCreation, id.revision > view.compactRevision {
-                previous = try unsafe earlier.pair(row.key, at: id.revision.rawValue - 1)
+                if let version = try ahead.version(before: row, number: rows, in: view, earlier) {
+                    previous = try unsafe earlier.pair(row.key, version)
+                }
             }
             visitor.visit(BorrowedChange(kind: kind, id: id, keyValue: keyValue), previous: previous)
         }
         next = Revision(view.revision.rawValue + 1)
+    }
+}
+
+/// Finds the versions that changes of the history have replaced. If every change needs one, it searches for those of the
+/// next changes together, which is several times faster.
+private struct PreviousVersions {
+    private static let streakMin = 4
+
+    private var lastNumber = 0
+    private var streak = 0
+    /// The next changes that have replaced a version, and these versions. Both are in reverse order.
+    private var changes: [ChangeID] = []
+    private var versions: [IndexedVersion] = []
+
+    /// - Parameter number: counts all rows, also those for which this is not called.
+    mutating func version(
+        before row: RevisionRow, number: Int, in view: ReadView, _ reader: VersionReader
+    ) throws(StateError) -> IndexedVersion? {
+        (streak, lastNumber) = (number == lastNumber + 1 ? streak + 1 : 1, number)
+        if changes.isEmpty, streak >= Self.streakMin {
+            var rows = RevisionCursor(view.layers, from: row.change.id)
+            for _ in 0..<PreviousPairs.aheadMax {
+                guard let next = try rows.next() else { break }
+                guard let version = Self.search(next, reader) else { continue }
+                changes.insert(next.change.id, at: 0)
+                versions.insert(version, at: 0)
+            }
+            reader.findRecords(of: &versions)
+        }
+        while let next = changes.last, next <= row.change.id {
+            let version = versions.removeLast()
+            if changes.removeLast() == row.change.id { return version }
+        }
+        return Self.search(row, reader)
+    }
+
+    private static func search(_ row: RevisionRow, _ reader: VersionReader) -> IndexedVersion? {
+        unsafe reader.index.version(of: row.key, at: row.change.revision - 1)
     }
 }
 
@@ -88,7 +129,7 @@ package struct PreviousPairs {
     /// Versions that are expected to be read next, in reverse order.
     private var ahead: [IndexedVersion] = []
 
-    private static let aheadMax = 32
+    fileprivate static let aheadMax = 64
 
     package init(of changes: [Change], in view: ReadView) { (self.changes, reader) = (changes, view.reader) }
 

@@ -17,23 +17,23 @@ extension State {
 
     mutating func apply(_ put: PutOperation, wantsAnswer: Bool) throws(StateError) -> Outcome.Result {
         try put.withBorrowed { put throws(StateError) in
-            try unsafe apply(put, over: newest(put.key), wantsAnswer: wantsAnswer)
+            try unsafe apply(put, over: index.liveKey(put.key), wantsAnswer: wantsAnswer)
         }
     }
 
     /// Most commands are puts. Their key and value are copied directly from the record to the rows.
     /// - Returns: nil if the key does not have the expected revision. Then nothing has changed.
     mutating func apply(_ put: CommandCodec.BorrowedPut, wantsAnswer: Bool) throws(StateError) -> Outcome.Result? {
-        let found = unsafe newest(put.key)
+        let found = unsafe index.liveKey(put.key)
         guard let expected = put.expectedRevision else { return try apply(put, over: found, wantsAnswer: wantsAnswer) }
-        guard expected == found?.change.revision ?? 0 else { return nil }
+        guard expected == found?.version.change.revision ?? 0 else { return nil }
         let result = try apply(put, over: found, wantsAnswer: wantsAnswer)
         guard case .put(let answer) = result else { return result }
         return .transaction(TransactionAnswer(revision: answer.revision, succeeded: true, answers: [.put(answer)]))
     }
 
     private mutating func apply(
-        _ put: CommandCodec.BorrowedPut, over found: IndexedVersion?, wantsAnswer: Bool
+        _ put: CommandCodec.BorrowedPut, over found: KeyIndex.LiveKey?, wantsAnswer: Bool
     ) throws(StateError) -> Outcome.Result {
         if put.lease != .none, !leases.contains(put.lease) { return .failed(.leaseNotFound) }
         if found == nil, !put.flags.isDisjoint(with: [.ignoreValue, .ignoreLease]) { return .failed(.keyNotFound) }
@@ -81,11 +81,10 @@ extension State {
 
     // MARK: Reading
 
-    /// A key's current version, which always has attributes; nil if the key does not exist.
-    func newest(_ key: UnsafeRawBufferPointer) -> IndexedVersion? { unsafe index.version(of: key, at: .max) }
-
     /// Nil if the key does not exist, and zero if it has no lease.
-    func lease(of key: [UInt8]) -> Int64? { unsafe key.withUnsafeBytes { unsafe newest($0) }?.attributes?.lease }
+    func lease(of key: [UInt8]) -> Int64? {
+        unsafe key.withUnsafeBytes { unsafe index.liveKey($0) }?.version.attributes?.lease
+    }
 
     /// For reads between writes on this thread. Release the reader before the next write, because otherwise the write
     /// would have to copy nodes.
@@ -108,7 +107,7 @@ extension State {
                 answers.append(.range(try range(query, wantsAnswer: wantsAnswer, in: writing)))
             case .put(let put):
                 let answer = try put.withBorrowed { put throws(StateError) in
-                    try unsafe self.put(put, over: newest(put.key), wantsAnswer: wantsAnswer, in: &writing)
+                    try unsafe self.put(put, over: index.liveKey(put.key), wantsAnswer: wantsAnswer, in: &writing)
                 }
                 answers.append(.put(answer))
             case .delete(let delete):
@@ -140,10 +139,10 @@ extension State {
 
     /// Writes a new version of a key. If the put keeps the value or the lease, the key must exist.
     private mutating func put(
-        _ put: CommandCodec.BorrowedPut, over found: IndexedVersion?, wantsAnswer: Bool, in writing: inout Writing
+        _ put: CommandCodec.BorrowedPut, over found: KeyIndex.LiveKey?, wantsAnswer: Bool, in writing: inout Writing
     ) throws(StateError) -> PutAnswer {
         let change = IndexedChange(.put, writing.next.rawValue, writing.count)
-        let before = found?.attributes ?? KeyAttributes(createRevision: change.revision)
+        let before = found?.version.attributes ?? KeyAttributes(createRevision: change.revision)
         let keepsLease = put.flags.contains(.ignoreLease) || putKeepsLease && put.lease == .none
         let attributes = KeyAttributes(
             createRevision: before.createRevision, version: before.version + 1,
@@ -153,17 +152,17 @@ extension State {
         if let found, wantsPrevious || put.flags.contains(.ignoreValue) {
             let reader = reader(at: writing.seen)
             defer { withExtendedLifetime(reader) {} }
-            previous = KeyValue(try unsafe reader.pair(put.key, found))
+            previous = KeyValue(try unsafe reader.pair(put.key, found.version))
         }
         if put.flags.contains(.ignoreValue), let previous {
             unsafe previous.value.withUnsafeBytes {
-                unsafe write(put.key, change, VersionRecord(attributes: attributes, value: $0))
+                unsafe write(put.key, change, VersionRecord(attributes: attributes, value: $0), over: found)
             }
         } else {
-            unsafe write(put.key, change, VersionRecord(attributes: attributes, value: put.value))
+            unsafe write(put.key, change, VersionRecord(attributes: attributes, value: put.value), over: found)
         }
-        if recordsChanges, let found, found.change.revision < change.revision {
-            changes[changes.count - 1].replaced = found.change
+        if recordsChanges, let found, found.version.change.revision < change.revision {
+            changes[changes.count - 1].replaced = found.version.change
         }
         unsafe moveAttachment(of: put.key, from: before.lease, to: attributes.lease)
         writing.count += 1
@@ -208,9 +207,12 @@ extension State {
     }
 
     /// Appends a change to both tables, and adds it to the index.
-    mutating func write(_ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ record: VersionRecord) {
+    mutating func write(
+        _ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ record: VersionRecord,
+        over live: KeyIndex.LiveKey? = nil
+    ) {
         if unsafe key.first == KeyRange.notesPrefix[0] { mayHaveNotes = true }
-        unsafe index.add(key, change, record.attributes)
+        unsafe index.add(key, change, record.attributes, over: live)
         row.checkpoint.laterChanges += 1
         housekeeping.owedChanges += 1
         let name = author.name

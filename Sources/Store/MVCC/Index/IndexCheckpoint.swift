@@ -134,15 +134,17 @@ struct CheckpointWriter {
         var end = piece.count
         var written = place.changes
         var keyCount = 0
+        var previous = ByteScratch()
+        unsafe previousKey.withUnsafeBytes { unsafe previous.assign($0) }
         isComplete = try unsafe index.forEachKey(in: .from(place.key)) { key, page, position in
             let history = page.history(position, upTo: checkpoint.revision, compactedAt: compaction)
             keyCount += 1
             while written < history.count, keyCount <= Self.pieceKeysMax {
                 let part = history.dropFirst(written).prefix(Self.entryChangesMax)
-                unsafe encode(key, page.attributes[position], page.changes[part], to: &piece)
+                unsafe Self.encode(key, after: previous.bytes, page.attributes[position], part, of: page, to: &piece)
                 if piece.count > pieceBytes, end > SealedRow.checksumBytes { break }
                 (end, written) = (piece.count, written + part.count)
-                unsafe previousKey.replaceSubrange(0..., with: key)
+                unsafe previous.assign(key)
             }
             if written < history.count || keyCount > Self.pieceKeysMax {
                 place = (unsafe Array(key), written)
@@ -151,6 +153,7 @@ struct CheckpointWriter {
             written = 0
             return true
         }
+        previousKey = unsafe Array(previous.bytes)
         var value = Array(piece.bytes[..<end])
         let key = checkpoint.rowKey(ofPiece: checkpoint.pieceCount)
         unsafe key.withUnsafeBytes { key in unsafe value.withUnsafeMutableBytes { _ = unsafe SealedRow.seal(key, $0) } }
@@ -158,11 +161,11 @@ struct CheckpointWriter {
         checkpoint.pieceCount += 1
     }
 
-    private func encode(
-        _ key: UnsafeRawBufferPointer, _ attributes: KeyAttributes, _ changes: ArraySlice<IndexedChange>,
-        to piece: inout ByteWriter
+    private static func encode(
+        _ key: UnsafeRawBufferPointer, after previous: UnsafeRawBufferPointer, _ attributes: KeyAttributes,
+        _ changes: Range<Int>, of page: IndexPage, to piece: inout ByteWriter
     ) {
-        let shared = unsafe previousKey.withUnsafeBytes { unsafe sharedPrefixCount($0, key) }
+        let shared = unsafe sharedPrefixCount(previous, key)
         // Three lengths, three attributes and two numbers for each change, of ten bytes at most.
         let bytesMax = key.count - shared + 10 * (6 + 2 * changes.count)
         unsafe withUnsafeTemporaryAllocation(byteCount: bytesMax, alignment: 1) { buffer in
@@ -171,7 +174,8 @@ struct CheckpointWriter {
             unsafe end = unsafe store(UnsafeRawBufferPointer(rebasing: key[shared...]), at: end)
             unsafe end = unsafe storeVarint(UInt64(changes.count), at: attributes.store(at: end))
             var revision = attributes.createRevision
-            for change in changes {
+            for place in changes {
+                let change = page.changes[place]
                 let distance = change.revision &- revision
                 unsafe end = unsafe storeVarint(UInt64(bitPattern: distance << 1 ^ distance >> 63), at: end)
                 unsafe end = unsafe storeVarint(UInt64(change.number) << 1 | (change.isPut ? 0 : 1), at: end)

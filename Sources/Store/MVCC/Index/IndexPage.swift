@@ -44,7 +44,7 @@ struct IndexPage: Sendable {
     @inline(__always)
     func prefetch() {
         keys.prefetch()
-        ends.prefetch(bytes: 256)
+        ends.prefetch(bytes: 128)
         attributes.prefetch(bytes: 0)
         changes.prefetch(bytes: 0)
     }
@@ -117,6 +117,13 @@ struct IndexPage: Sendable {
         changes.insertTightly(change, at: Int(ends[place]))
         ends.add(1, from: place)
         return (change.isPut ? 1 : 0) - (wasLive ? 1 : 0)
+    }
+
+    /// Adds a put of a live key whose position is known.
+    mutating func add(at place: Int, _ put: IndexedChange, _ new: KeyAttributes) {
+        attributes[place] = new
+        changes.insertTightly(put, at: Int(ends[place]))
+        ends.add(1, from: place)
     }
 
     /// Adds a key that is greater than all others.

@@ -39,12 +39,17 @@ struct KeyIndex: Sendable {
 
     // MARK: Reading
 
+    @inline(__always)
+    private func leaf(for key: UnsafeRawBufferPointer) -> IndexNode {
+        var node = root
+        while !node.isLeaf { node = unsafe node.child(for: key) }
+        return node
+    }
+
     /// Calls `body` with a key's page and its position there, under the page's lock; nil if the key is unknown.
     @inline(__always)
     func withPage<R: Sendable>(of key: UnsafeRawBufferPointer, _ body: (IndexPage, Int) -> R?) -> R? {
-        var node = root
-        while !node.isLeaf { node = unsafe node.child(for: key) }
-        return node.content.withLock { content in
+        unsafe leaf(for: key).content.withLock { content in
             content.page.prefetch()
             let (place, isKnown) = unsafe content.page.keys.search(key)
             return isKnown ? body(content.page, place) : nil
@@ -92,6 +97,23 @@ struct KeyIndex: Sendable {
 
     // MARK: Adding
 
+    /// A key that exists, and where it is. That is valid until the index changes.
+    struct LiveKey {
+        let version: IndexedVersion
+        fileprivate let leaf: IndexNode
+        fileprivate let place: Int
+    }
+
+    func liveKey(_ key: UnsafeRawBufferPointer) -> LiveKey? {
+        let leaf = unsafe leaf(for: key)
+        return leaf.content.withLock { content in
+            content.page.prefetch()
+            let (place, isKnown) = unsafe content.page.keys.search(key)
+            guard isKnown, let version = content.page.version(place, at: .max) else { return nil }
+            return LiveKey(version: version, leaf: leaf, place: place)
+        }
+    }
+
     /// What has become of a node to which a change was added.
     private enum Growth {
         /// It has this many more live keys.
@@ -100,7 +122,18 @@ struct KeyIndex: Sendable {
     }
 
     /// Adds a change. No earlier change may follow it.
-    mutating func add(_ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ attributes: KeyAttributes) {
+    /// - Parameter live: saves a put the search, unless its page must be split.
+    mutating func add(
+        _ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ attributes: KeyAttributes, over live: LiveKey? = nil
+    ) {
+        if let live, change.isPut {
+            let isAdded = live.leaf.content.withLock { [most = limits.pageChanges] content in
+                guard content.page.changes.count < most else { return false }
+                content.page.add(at: live.place, change, attributes)
+                return true
+            }
+            if isAdded { return }
+        }
         guard case .replaced(let node, let next) = unsafe add(key, change, attributes, below: root) else { return }
         root = next.map { IndexNode([Branch(start: [], node: node), $0]) } ?? node
     }

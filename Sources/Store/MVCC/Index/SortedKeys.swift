@@ -2,10 +2,16 @@ internal import ByteCodec
 
 /// A few keys in ascending order, in one piece of memory. The prefix that they share is stored once.
 struct SortedKeys: Sendable {
+    private struct Rest {
+        /// Its first four bytes as a number, filled up with zeros. Most steps of a search need nothing else.
+        let head: UInt32
+        /// Where it ends in `bytes`.
+        var end: UInt32
+    }
+
     /// The prefix, then the rest of each key.
     private var bytes: [UInt8] = []
-    /// Where the rest of each key ends in `bytes`.
-    private var ends: [UInt32] = []
+    private var rests: [Rest] = []
     private var prefixCount = 0
 
     init() {}
@@ -14,16 +20,24 @@ struct SortedKeys: Sendable {
         for key in keys { unsafe key.withUnsafeBytes { unsafe insert($0, at: count) } }
     }
 
-    var count: Int { ends.count }
+    var count: Int { rests.count }
     var byteCount: Int { bytes.count }
 
-    private func start(_ place: Int) -> Int { place == 0 ? prefixCount : Int(ends[place - 1]) }
+    private func start(_ place: Int) -> Int { place == 0 ? prefixCount : end(place - 1) }
+    private func end(_ place: Int) -> Int { Int(rests[place].end) }
 
-    private func rest(_ place: Int, in bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        unsafe UnsafeRawBufferPointer(rebasing: bytes[start(place)..<Int(ends[place])])
+    private static func head(_ rest: UnsafeRawBufferPointer) -> UInt32 {
+        if rest.count >= 4 { return unsafe rest.loadUnaligned(as: UInt32.self).bigEndian }
+        var head: UInt32 = 0
+        for place in 0..<rest.count { head |= unsafe UInt32(rest[place]) &<< UInt32(24 - 8 * place) }
+        return head
     }
 
-    subscript(place: Int) -> [UInt8] { Array(bytes[..<prefixCount]) + bytes[start(place)..<Int(ends[place])] }
+    private func rest(_ place: Int, in bytes: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        unsafe UnsafeRawBufferPointer(rebasing: bytes[start(place)..<end(place)])
+    }
+
+    subscript(place: Int) -> [UInt8] { Array(bytes[..<prefixCount]) + bytes[start(place)..<end(place)] }
 
     /// Assembles a key in `scratch`.
     func key(_ place: Int, in scratch: inout ByteScratch) -> UnsafeRawBufferPointer {
@@ -37,8 +51,8 @@ struct SortedKeys: Sendable {
 
     @inline(__always)
     func prefetch() {
-        bytes.prefetch(bytes: 256)
-        ends.prefetch(bytes: 192)
+        bytes.prefetch(bytes: 96)
+        rests.prefetch(bytes: 256)
     }
 
     /// Finds the first key that is not less than `key`.
@@ -49,7 +63,11 @@ struct SortedKeys: Sendable {
                 UnsafeRawBufferPointer(rebasing: bytes[..<prefixCount]))
             guard order == 0 else { return (order < 0 ? 0 : count, false) }
             let sought = unsafe UnsafeRawBufferPointer(rebasing: key[prefixCount...])
-            var (low, high) = (0, count)
+            let head = unsafe Self.head(sought)
+            var low = firstPlace(withHeadFrom: Int(head))
+            guard low < count, rests[low].head == head else { return (low, false) }
+            let isOnly = low + 1 == count || rests[low + 1].head != head
+            var high = isOnly ? low + 1 : firstPlace(withHeadFrom: Int(head) + 1)
             while low < high {
                 let middle = (low &+ high) / 2
                 let order = unsafe compareBytes(rest(middle, in: bytes), sought)
@@ -60,10 +78,22 @@ struct SortedKeys: Sendable {
         }
     }
 
+    /// It uses a sign and not a branch, which the processor would guess wrongly half of the time.
+    @inline(__always)
+    private func firstPlace(withHeadFrom head: Int) -> Int {
+        var (low, width) = (0, count &+ 1)
+        while width > 1 {
+            let half = width &>> 1
+            low &+= half & ((Int(rests[low &+ half &- 1].head) &- head) &>> 63)
+            width &-= half
+        }
+        return low
+    }
+
     func search(_ key: [UInt8]) -> (place: Int, isEqual: Bool) { unsafe key.withUnsafeBytes { unsafe search($0) } }
 
     mutating func insert(_ key: UnsafeRawBufferPointer, at place: Int) {
-        if ends.isEmpty {
+        if rests.isEmpty {
             (bytes, prefixCount) = (unsafe Array(key), key.count)
         } else {
             let shared = unsafe bytes.withUnsafeBytes {
@@ -75,8 +105,8 @@ struct SortedKeys: Sendable {
         let start = start(place)
         bytes.makeRoom(for: rest.count)
         unsafe bytes.insert(contentsOf: rest, at: start)
-        ends.insertTightly(UInt32(start), at: place)
-        ends.add(rest.count, from: place)
+        rests.insertTightly(Rest(head: unsafe Self.head(rest), end: UInt32(start)), at: place)
+        for later in place..<count { rests[later].end += UInt32(rest.count) }
     }
 
     /// Some of the keys, without spare memory.
@@ -91,13 +121,14 @@ struct SortedKeys: Sendable {
         part.prefixCount = shared
         let restBytes = start(places.upperBound) - start(places.lowerBound) + places.count * (prefixCount - shared)
         part.bytes.reserveCapacity(shared + restBytes)
-        part.ends.reserveCapacity(places.count)
+        part.rests.reserveCapacity(places.count)
         var scratch = ByteScratch()
         for place in places {
             let key = unsafe key(place, in: &scratch)
             let start = place == places.lowerBound ? 0 : shared
             unsafe part.bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: key[start...]))
-            part.ends.append(UInt32(part.bytes.count))
+            let head = unsafe Self.head(UnsafeRawBufferPointer(rebasing: key[shared...]))
+            part.rests.append(Rest(head: head, end: UInt32(part.bytes.count)))
         }
         return part
     }
