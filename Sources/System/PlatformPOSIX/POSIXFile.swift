@@ -61,7 +61,8 @@ package final class POSIXFile: File {
     package func fill(upTo bytes: Int) throws(FileError) {
         var end = try size()
         guard end < bytes else { return }
-        let chunk = min(bytes - end, 1 << 20)
+        // Linux caches a large write as one unit, and goes through all blocks of a unit at each later fdatasync.
+        let chunk = min(bytes - end, 32 << 10)
         let zeros = UnsafeMutableRawBufferPointer.allocate(byteCount: chunk, alignment: 4096)
         defer { zeros.deallocate() }
         if let base = zeros.baseAddress { memset(base, 0, chunk) }
