@@ -33,6 +33,14 @@ extension PutOperation {
     }
 }
 
+extension ConditionalPut {
+    package init(_ wire: ConditionalPutView) {
+        self.init(
+            key: wire.put.key, value: wire.put.value, lease: LeaseID(wire.put.lease), ifModified: wire.revision,
+            getsOtherwise: wire.getsOtherwise)
+    }
+}
+
 extension DeleteOperation {
     package init(_ wire: DeleteRangeRequestView) {
         self.init(KeyRange(ofClient: Array(wire.key), rangeEnd: Array(wire.rangeEnd)), prevKV: wire.prevKV)
@@ -164,7 +172,12 @@ package struct EtcdEventEncoder: WatchEventEncoder, Sendable {
     ) {
         let event = EventView(
             isDelete: kind == .delete, kv: WireKeyValue(keyValue), prevKV: previous.map { WireKeyValue($0) })
-        bytes.reserve(WireWatchEvents.size(of: event))
-        WireWatchEvents.append(event, to: &bytes)
+        bytes.append(addingCapacity: WireWatchEvents.size(of: event)) { span in
+            span.withUnsafeMutableBufferPointer { memory, count in
+                var writer = WireWriter(UnsafeMutableRawBufferPointer(memory))
+                WireWatchEvents.append(event, to: &writer)
+                count = writer.count
+            }
+        }
     }
 }

@@ -61,21 +61,25 @@ package struct KVService: Sendable {
     }
 
     private func transaction(_ call: GRPCCall, _ message: ByteBuffer) {
-        let transaction: Transaction
+        let client = store.client(on: call.eventLoop)
+        let done: StoreClient.Done<TransactionAnswer> = { result in
+            call.answer(result) { WireTxnResponse($0, header: store.header(revision: $0.revision?.rawValue ?? 0)) }
+        }
         do {
-            transaction = try message.withUnsafeReadableBytes {
-                Transaction(try TxnRequestView(decoding: $0, elementsMax: transactionElementsMax))
+            try message.withUnsafeReadableBytes { bytes in
+                if let request = try ConditionalPutView(decoding: bytes),
+                    client.takesShortcut(ConditionalPut(request), size: bytes.count, as: call.caller, done)
+                {
+                    return
+                }
+                client.transaction(
+                    Transaction(try TxnRequestView(decoding: bytes, elementsMax: transactionElementsMax)),
+                    size: bytes.count, operationsMax: store.limits.transactionOperationsMax, as: call.caller, done)
             }
         } catch WireError.tooManyElements {
-            return call.finish(GRPCStatus(RequestError.tooManyOperations))
+            call.finish(GRPCStatus(RequestError.tooManyOperations))
         } catch {
-            return call.finish(.undecodable(error))
-        }
-        store.client(on: call.eventLoop).transaction(
-            transaction, size: message.readableBytes, operationsMax: store.limits.transactionOperationsMax,
-            as: call.caller
-        ) { result in
-            call.answer(result) { WireTxnResponse($0, header: store.header(revision: $0.revision?.rawValue ?? 0)) }
+            call.finish(.undecodable(error))
         }
     }
 

@@ -61,6 +61,30 @@ extension StoreClient {
         }
     }
 
+    /// Runs Kubernetes' transaction without taking it apart, if it passes all checks at once.
+    /// - Returns: false if nothing was done. Then pass it to ``transaction(_:size:operationsMax:as:_:)``, which refuses,
+    ///   waits and keeps records.
+    package func takesShortcut(
+        _ put: ConditionalPut, size: Int, as caller: Caller, _ done: @escaping Done<TransactionAnswer>
+    ) -> Bool {
+        guard !isObserving, !put.key.isEmpty, size <= limits.requestBytesMax, limits.transactionOperationsMax > 0 else {
+            return false
+        }
+        let permit = permits.permit(for: caller)
+        do throws(RequestError) {
+            try permit.require { $0.mayPut(put.key, answeringWithPrevious: true) }
+            try requireAttaching(to: put.lease, by: permit)
+        } catch {
+            return false
+        }
+        guard shared.space.admits(SpaceQuota.putOverheadBytes + put.key.count + put.value.count) else { return false }
+        var payload = put.encoded(
+            prefixBytes: ProposalID.encodedBytes + 1, spareBytes: permit.user.map(LoggedCommand.noteBytes) ?? 0)
+        payload[ProposalID.encodedBytes] = Command.kind.rawValue
+        propose(payload, as: caller, by: permit, isTimed: true, .transaction(done))
+        return true
+    }
+
     /// Runs a transaction. One that only reads needs no place in the log.
     /// - Parameters:
     ///   - size: zero where it is known to be small.

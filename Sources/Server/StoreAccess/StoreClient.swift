@@ -29,7 +29,7 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
     private var readSink: ReadSink!
     private(set) var renewals: LeaseRenewals!
     let permits: Permits
-    private let isObserving: Bool
+    let isObserving: Bool
     package let watches: LoopWatches
 
     /// Each kind of command has its own kind of answer.

@@ -23,14 +23,17 @@ package enum CommandCodec {
         case range = 4
     }
 
+    static var modRevisionTarget: UInt8 { 2 }
+    static var singleKey: UInt8 { 0 }
+
     /// The options of a put, as in its record.
     package struct PutFlags: OptionSet, Sendable {
         package var rawValue: UInt8
         package init(rawValue: UInt8) { self.rawValue = rawValue }
-        package static let prevKV = PutFlags(rawValue: 1)
-        package static let ignoreValue = PutFlags(rawValue: 2)
-        package static let ignoreLease = PutFlags(rawValue: 4)
-        static let hasLease = PutFlags(rawValue: 8)
+        package static var prevKV: PutFlags { PutFlags(rawValue: 1) }
+        package static var ignoreValue: PutFlags { PutFlags(rawValue: 2) }
+        package static var ignoreLease: PutFlags { PutFlags(rawValue: 4) }
+        static var hasLease: PutFlags { PutFlags(rawValue: 8) }
         static let known: UInt8 = 15
     }
 
@@ -54,10 +57,9 @@ package enum CommandCodec {
             prefixBytes + 3 + (lease == .none ? 0 : varintLength(leaseBits)) + varintLength(UInt64(key.count))
             + key.count
             + varintLength(UInt64(value.count)) + value.count
-        return unsafe Array(unsafeUninitializedCapacity: count + spareBytes) { buffer, initialized in
-            let base = UnsafeMutableRawPointer(buffer.baseAddress!)
-            unsafe base.initializeMemory(as: UInt8.self, repeating: 0, count: prefixBytes)
-            var place = unsafe base + prefixBytes
+        var record = [UInt8](repeating: 0, count: count + spareBytes)
+        unsafe record.withUnsafeMutableBytes { memory in
+            var place = unsafe memory.baseAddress! + prefixBytes
             unsafe place.storeBytes(of: version, as: UInt8.self)
             unsafe (place + 1).storeBytes(of: Tag.put.rawValue, as: UInt8.self)
             unsafe (place + 2).storeBytes(of: flags.rawValue, as: UInt8.self)
@@ -66,9 +68,10 @@ package enum CommandCodec {
             unsafe place = unsafe storeVarint(UInt64(key.count), at: place)
             unsafe place = unsafe store(key, at: place)
             unsafe place = unsafe storeVarint(UInt64(value.count), at: place)
-            unsafe place = unsafe store(value, at: place)
-            initialized = unsafe place - base
+            _ = unsafe store(value, at: place)
         }
+        record.removeLast(spareBytes)
+        return record
     }
 
     /// Encodes any command, with `prefixBytes` zero bytes before it.
@@ -248,9 +251,23 @@ package enum CommandCodec {
         }
     }
 
+    /// Throws if ``decode(_:)`` would, but does not copy the value of a put.
+    package static func validate(_ bytes: UnsafeRawBufferPointer) throws(StateError) {
+        guard try unsafe tag(of: bytes) != .put else { return _ = try unsafe decodeIfPut(bytes) }
+        var reader = unsafe ByteReader(UnsafeRawBufferPointer(rebasing: bytes[2...]))
+        do throws(DecodingError) {
+            if unsafe bytes[1] == Tag.transaction.rawValue, try readConditionalPut(&reader) != nil {
+                for _ in 0..<(try readCount(&reader)) { _ = try readOperation(&reader, depth: 1) }
+                return try reader.expectEnd()
+            }
+        } catch {
+            throw .undecodableCommand("transaction record, byte \(reader.offset + 2): \(error)")
+        }
+        _ = try unsafe decode(bytes)
+    }
+
     /// Reads a transaction up to its second branch.
     private static func readConditionalPut(_ reader: inout ByteReader) throws(DecodingError) -> BorrowedPut? {
-        let (modRevisionTarget, singleKey): (UInt8, UInt8) = (2, 0)
         guard try readCount(&reader) == 1, try reader.readByte() == Comparison.Relation.equal.rawValue,
             try reader.readByte() == modRevisionTarget
         else { return nil }

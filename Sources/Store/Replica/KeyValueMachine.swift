@@ -254,7 +254,7 @@ package final class KeyValueMachine: NodeMachine {
         let body = logged.record
         do {
             switch logged.kind {
-            case .keyValue: _ = try CommandCodec.decode(body)
+            case .keyValue: try CommandCodec.validate(body)
             case .memberAttributes: _ = try Member(decoding: body)
             case .lease: _ = try LeaseCommandCodec.decode(body)
             case .alarm: _ = try AlarmCommandCodec.decode(body)

@@ -67,5 +67,6 @@ public struct ByteWriter: Sendable {
 
 /// How many bytes `value` takes as a varint: 1 to 10.
 @inlinable public func varintLength(_ value: UInt64) -> Int {
-    (70 - (value | 1).leadingZeroBitCount) / 7
+    // The number of bits, divided by seven and rounded up.
+    value < 0x80 ? 1 : (640 &- 9 &* value.leadingZeroBitCount) &>> 6
 }

@@ -7,6 +7,7 @@ public import ByteCodec
 public protocol WireOutput {
     mutating func append(byte: UInt8)
     mutating func append(raw: UnsafeRawBufferPointer)
+    mutating func varint(_ value: UInt64)
     /// Makes room for `count` more bytes. This is only a hint.
     mutating func reserve(_ count: Int)
 }
@@ -50,6 +51,18 @@ public struct WireWriter: WireOutput {
         // The precondition implies that the memory is not empty, so it has an address.
         (memory.baseAddress! + position).copyMemory(from: source, byteCount: raw.count)
         position += raw.count
+    }
+
+    /// It keeps the position in a local variable. The compiler would load and store it again for each byte.
+    @inlinable @inline(__always) public mutating func varint(_ value: UInt64) {
+        var local = self
+        var rest = value
+        while rest >= 0x80 {
+            local.append(byte: UInt8(truncatingIfNeeded: rest) | 0x80)
+            rest >>= 7
+        }
+        local.append(byte: UInt8(truncatingIfNeeded: rest))
+        position = local.position
     }
 
     @inlinable public mutating func reserve(_ count: Int) {}
