@@ -42,7 +42,7 @@ simulate: ## whole clusters in virtual time, one a seed (SEED=1 SEEDS=1000)
 torture: ## what clients see of faults, beside etcd (as root; a thousand, or TORTURE="--rounds 5")
 	@scripts/torture $(TORTURE)
 
-bench: build ## side by side with etcd 3.5.1, about twelve minutes (BENCH=--quick for four)
+bench: build ## side by side with etcd, about twelve minutes (BENCH=--quick for four)
 	@scripts/setup bench
 	@scripts/bench $(BENCH)
 

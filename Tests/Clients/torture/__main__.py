@@ -16,9 +16,9 @@ import traceback
 
 import grpc
 
-from support.processes import ETCD, MARTLET, scratch
+from support.processes import MARTLET, scratch
 from torture.clients import Client
-from torture.cluster import LOADGEN, Member, Unhealthy, must, network, wait_until_healthy
+from torture.cluster import ETCD, LOADGEN, Member, Unhealthy, must, network, wait_until_healthy
 from torture.faults import FAULTS, KEY_COUNT, UPGRADE
 from torture.history import violations
 

@@ -10,9 +10,10 @@ import time
 import grpc
 
 from support.namespaces import Hosts, run
-from support.processes import ETCD, ROOT, environment, scratch
+from support.processes import ROOT, environment, scratch
 from torture.clients import Connection
 
+ETCD = ROOT / ".tools/etcd-newest/etcd"
 LOADGEN = ROOT / ".tools/bin/loadgen"
 
 

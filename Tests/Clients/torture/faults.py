@@ -13,8 +13,8 @@ import time
 import grpc
 
 from support import damage
-from support.processes import ETCD, MARTLET
-from torture.cluster import LOADGEN, must, wait_until_healthy
+from support.processes import MARTLET
+from torture.cluster import ETCD, LOADGEN, must, wait_until_healthy
 
 KEY_COUNT = 100_000
 
