@@ -170,6 +170,20 @@ class Damage(Members):
         self.check(first.start(force_new_cluster="true"))
         self.write(first)
 
+    def test_damage_to_the_very_last_write_does_not_outvote_it(self):
+        for kind in (damage.flip, damage.zero_pages):
+            first, second, third = self.start()
+            third.stop()
+            key = self.write(first, count=1)
+            self.cluster.kill()
+            self.assertTrue(kind(log_of(second), key))
+            for member in (second, third):
+                member.start(wait=False)
+            self.wait_for("cannot be repaired now", second)
+            first.start()
+            self.heals(second)
+            self.cluster.kill()
+
     def test_a_single_member(self):
         (member,) = self.start(1)
         damage.flip(log_of(member), b"key-000050")

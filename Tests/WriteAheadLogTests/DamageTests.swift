@@ -46,7 +46,7 @@ import WriteAheadLog
         #expect(try replayed(disk, options) == records)
     }
 
-    @Test func `a flip in the last batch cannot be told from a torn write, and is cut and reported`() throws {
+    @Test func `without a mark, a flip in the last batch passes as a torn write, and is cut and reported`() throws {
         let disk = SimulatedDisk(seed: 1)
         let batches = try writtenLog(disk, batches: 3)
         let records = batches.flatMap { $0 }
@@ -67,6 +67,48 @@ import WriteAheadLog
             #expect(again.records == found.records)
             #expect(try again.result.get().tornTailBytesCut == 0)
         }
+    }
+
+    private func markedLog() throws -> (SimulatedDisk, [Kept]) {
+        let disk = SimulatedDisk(seed: 1)
+        var kept: [Kept] = []
+        var log = try openLog(disk, into: &kept)
+        for number in 0..<40 {
+            try log.keep(1, payload(number, 100), in: &kept)
+            try log.synchronize()
+            log.markDurable()
+        }
+        return (disk, kept)
+    }
+
+    @Test func `the mark finds a damaged last batch, a zeroed end and a missing newest segment`() throws {
+        let (disk, kept) = try markedLog()
+        let last = kept[39].location
+        let (path, start) = (segmentPath(last.segment), Int(last.offset))
+        let changes: [(inout [UInt8]) -> Void] = [
+            { $0[start + 50] ^= 1 }, { for place in start..<$0.count { $0[place] = 0 } },
+        ]
+        for change in changes {
+            let fork = disk.fork(seed: 1)
+            fork.replaceBytes(of: path, change)
+            let damaged = fork.bytes(of: path)
+            #expect(corruptAt(failure(fork))?.offset == start)
+            #expect(fork.bytes(of: path) == damaged)
+        }
+        try disk.removeFile(path)
+        #expect(failure(disk) == .missingSegment(last.segment))
+    }
+
+    @Test func `a mark that is old, damaged or of an earlier log refuses nothing`() throws {
+        let (disk, kept) = try markedLog()
+        for seed in 0..<20 {
+            let (cut, rotten) = (disk.fork(seed: UInt64(seed)), disk.fork(seed: 1))
+            cut.crash()
+            rotten.flip("wal/durable", at: seed, mask: 0x40)
+            #expect(try replayed(cut) == kept && replayed(rotten) == kept)
+        }
+        for segment in 1...kept[39].location.segment { try disk.removeFile(segmentPath(segment)) }
+        for _ in 0..<2 { #expect(try replayed(disk).isEmpty) }
     }
 
     @Test func `after a seal, a flip anywhere before it is corruption`() throws {

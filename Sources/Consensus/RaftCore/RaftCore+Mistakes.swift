@@ -60,6 +60,8 @@
         public static let flushesBeforeLog = Self(rawValue: 1 << 30)
         /// A member that starts on a copy of its data takes it for the newest one.
         public static let trustsCopies = Self(rawValue: 1 << 31)
+        /// The log does not note how far it is durable, so damage to its last batch passes as a torn write.
+        public static let marksNothingDurable = Self(rawValue: 1 << 32)
 
         /// All mistakes by name.
         public static let names: [(name: String, fault: Self)] = [
@@ -95,6 +97,7 @@
             ("acknowledgesFromMemory", .acknowledgesFromMemory),
             ("flushesBeforeLog", .flushesBeforeLog),
             ("trustsCopies", .trustsCopies),
+            ("marksNothingDurable", .marksNothingDurable),
         ]
     }
 #endif

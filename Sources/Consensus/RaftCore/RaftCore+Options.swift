@@ -225,8 +225,8 @@ extension RaftCore {
     #if MARTLET_MUTATIONS
         /// Intentional mistakes, to test whether the checkers find them. They are not in production builds.
         public struct Faults: OptionSet, Sendable {
-            public let rawValue: UInt32
-            public init(rawValue: UInt32) { self.rawValue = rawValue }
+            public let rawValue: UInt64
+            public init(rawValue: UInt64) { self.rawValue = rawValue }
 
             /// Votes and acknowledgements are sent before the write on which they depend is durable, and a leader
             /// counts itself at once.

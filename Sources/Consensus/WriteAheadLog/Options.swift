@@ -61,8 +61,8 @@ package struct OpenReport: Equatable, Sendable {
     /// The number of bytes at (segment, offset) that were overwritten with zeros.
     ///
     /// They come from a batch that was being written when the power failed. Normally none of them was acknowledged. But
-    /// the log cannot distinguish this from later damage on the disk to the last acknowledged batch. A caller that
-    /// knows how far the log had come (from a Raft leader, or from the engine's applied index) must compare.
+    /// beyond its ``DurableMark``, the log cannot distinguish this from later damage to the last acknowledged batch. A
+    /// caller that knows how far the log had come (from a leader, or from the engine's applied index) must compare.
     package var tornTailBytesCut: Int
     /// Whether the log was closed properly. Then its last batch is known to be complete.
     package var wasSealed: Bool

@@ -12,7 +12,8 @@ import Platform
 ///
 /// To distinguish them, the log uses its order of writes: each batch is written after the one before was synchronized,
 /// and every record says where its batch began. If there is an intact record header whose batch began after the damage,
-/// the damaged batch had been synchronized. Without such a header, the damaged batch is the last one.
+/// the damaged batch had been synchronized. Without such a header, the damaged batch is the last one, and only the
+/// ``DurableMark`` can tell that it was complete.
 enum Recovery {
     struct Found {
         var report: OpenReport
@@ -55,7 +56,10 @@ enum Recovery {
             }
             sequences = names.compactMap(SegmentFormat.sequence(ofName:)).sorted()
             // An earlier process may have created the directory and ended before the directory was durable.
-            if sequences.isEmpty { try fileSystem.synchronizeDirectory(parent(of: directory)) }
+            if sequences.isEmpty {
+                try fileSystem.synchronizeDirectory(parent(of: directory))
+                try DurableMark.remove(in: directory, fileSystem)
+            }
         } catch {
             throw .io(error)
         }
@@ -92,6 +96,7 @@ enum Recovery {
             let reason = "\(scan.reason); a later batch has a record at \(proof)"
             throw .corrupt(segment: last, offset: scan.position.offset, reason: reason)
         }
+        try DurableMark.read(in: directory, fileSystem)?.check(end: scan.position, reason: scan.reason)
         do throws(FileError) {
             try settle(window.file, scan.position, tailEnd: tail.end)
             try fileSystem.synchronizeDirectory(directory)

@@ -8,7 +8,7 @@ package enum WALError: Error, Equatable, Sendable {
     case corrupt(segment: UInt64, offset: Int, reason: String)
     /// The segment belongs to another cluster or member.
     case foreign(segment: UInt64, expected: [UInt8], found: [UInt8])
-    /// This segment is missing, although there are segments before and after it.
+    /// This segment is missing, although it was written and not removed.
     case missingSegment(UInt64)
     /// The segment's header is valid, but this program does not support its version.
     case unsupportedVersion(segment: UInt64, version: UInt32)

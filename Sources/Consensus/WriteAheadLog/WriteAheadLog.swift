@@ -53,6 +53,7 @@ package struct WriteAheadLog: ~Copyable, Sendable {
     private var file: (any File)?
     private var filledBytes: Int
     private var next: SegmentPreparation?
+    private var markFile: (any File)?
     private var isPoisoned = false
 
     // MARK: Opening
@@ -251,6 +252,13 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         }
         buffer.removeAll(keeping: options.limits.keptBufferBytesMax)
         prepareNext()
+    }
+
+    /// Moves the ``DurableMark`` to the log's end, if that is synchronized. Call it before others rely on that end.
+    package mutating func markDurable() {
+        guard parts.isEmpty else { return }
+        if markFile == nil { markFile = try? DurableMark.open(in: directory, fileSystem) }
+        if let markFile { DurableMark(segment: position.segment, offset: position.offset).write(to: markFile) }
     }
 
     /// Makes the log usable after a failure of the disk.

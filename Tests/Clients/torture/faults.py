@@ -188,9 +188,6 @@ def _(members):
 def damage_log(victim, members):
     mark = os.urandom(8).hex().encode()
     victim.put(b"probe", mark)
-    # Damage to the very last write looks like a power cut.
-    for _ in range(2):
-        victim.put(b"probe", bytes(4096))
     return lambda: random.choice(damage.KINDS)(max(victim.data.glob("member/wal/*.wal")), mark)
 
 

@@ -17,6 +17,7 @@ extension NodeOptions {
         var repeatsBeforeTermEnds: Bool { faults.contains(.repeatsBeforeTermEnds) }
         var flushesBeforeLog: Bool { faults.contains(.flushesBeforeLog) }
         var trustsCopies: Bool { faults.contains(.trustsCopies) }
+        var marksNothingDurable: Bool { faults.contains(.marksNothingDurable) }
     #else
         @inline(__always) var votesAreNotPersisted: Bool { false }
         @inline(__always) var leaseIgnoresPause: Bool { false }
@@ -31,5 +32,6 @@ extension NodeOptions {
         @inline(__always) var repeatsBeforeTermEnds: Bool { false }
         @inline(__always) var flushesBeforeLog: Bool { false }
         @inline(__always) var trustsCopies: Bool { false }
+        @inline(__always) var marksNothingDurable: Bool { false }
     #endif
 }

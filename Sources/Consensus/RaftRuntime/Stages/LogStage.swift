@@ -44,6 +44,8 @@ final class LogStage<Machine: NodeMachine>: Stage {
             PreambleRecord(
                 kind: LogRecordKind.hardState.record, payload: LogRecord.encode(recovered.hardState))
         ]
+        // The node will acknowledge what it has recovered.
+        if !outlets.options.marksNothingDurable { self.log.markDurable() }
         self.outlets = outlets
         self.base = base
         hardState = recovered.hardState
@@ -92,6 +94,7 @@ final class LogStage<Machine: NodeMachine>: Stage {
             let taken = outlets.world.now() - start
             outlets.published.lastSyncNanoseconds.store(taken, ordering: .relaxed)
             outlets.published.logSyncs.record(taken)
+            if !outlets.options.marksNothingDurable { log.markDurable() }
             if let id = unconfirmed.take() { consensus.post(.persisted(id)) }
             sealAt = now + Self.sealAfterNanoseconds
         } else if let due = sealAt, now >= due {

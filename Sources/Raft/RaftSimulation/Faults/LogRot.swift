@@ -1,16 +1,13 @@
 import Platform
 import PlatformSimulation
 
-/// Simulates bit rot in a stored write-ahead log, where it must be distinguishable from a torn write.
-///
-/// So it never damages the last batch: without a second copy, no log can tell whether that batch was ever acknowledged
-/// (Documentation/formats).
+/// Simulates bit rot in a stored write-ahead log.
 enum LogRot {
     private static let headerBytes = 4096
     private static let recordHeadBytes = 24
     private static let recordMark: UInt8 = 0xa7
 
-    /// Flips one bit.
+    /// Flips one bit before the last batch.
     /// - Returns: the position of the damage; nil if there is nothing to damage.
     static func flip(in disk: SimulatedDisk, _ directory: String, _ random: inout RandomSource) -> String? {
         guard let names = try? disk.list(directory) else { return nil }
@@ -30,6 +27,20 @@ enum LogRot {
         let bit = UInt8(1) << UInt8(random.below(8))
         disk.flip("\(directory)/\(name)", at: place, mask: bit)
         return "bit \(bit) of byte \(place) of \(name)"
+    }
+
+    /// Zeroes the end of the log of a killed member, from the beginning of its last batch on.
+    static func zeroEnd(in disk: SimulatedDisk, _ directory: String) -> String? {
+        guard let name = (try? disk.list(directory))?.last(where: { $0.hasSuffix(".wal") }),
+            let start = disk.bytes(of: "\(directory)/\(name)").flatMap(lastBatchStart)
+        else { return nil }
+        // Time passes, and the system writes the mark back. If the power failed before that, nothing could tell.
+        try? disk.open("\(directory)/durable", .readWrite).synchronize()
+        try? disk.synchronizeDirectory(directory)
+        disk.replaceBytes(of: "\(directory)/\(name)") { bytes in
+            bytes.replaceSubrange(start..., with: repeatElement(0, count: bytes.count - start))
+        }
+        return "everything from byte \(start) of \(name)"
     }
 
     private static func lastBatchStart(_ bytes: [UInt8]) -> Int? {

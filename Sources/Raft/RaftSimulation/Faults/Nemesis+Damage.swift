@@ -14,14 +14,18 @@ extension Nemesis {
         return others < (schedule.contains { $0.kind == .membership } ? 1 : (cluster.options.members - 1) / 2)
     }
 
-    /// Kills a member, flips a bit on its disk, and starts it again.
+    /// Kills a member, damages its disk, and starts it again.
     func rot(_ member: Member, inLog: Bool, _ random: inout RandomSource) {
         guard mayDamage(member) else { return }
         cluster.crash(member, powerCut: false)
         let damage =
-            inLog
-            ? LogRot.flip(in: member.disk, cluster.logDirectory, &random)
-            : try? cluster.application.faults(of: member.storage)?.rot(&random)
+            if !inLog {
+                try? cluster.application.faults(of: member.storage)?.rot(&random)
+            } else if random.oneIn(2) {
+                LogRot.zeroEnd(in: member.disk, cluster.logDirectory)
+            } else {
+                LogRot.flip(in: member.disk, cluster.logDirectory, &random)
+            }
         if let damage {
             tell("member \(member.id) is killed, and meanwhile there rots \(damage)")
             member.damage = damage
