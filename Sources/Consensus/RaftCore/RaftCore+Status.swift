@@ -85,6 +85,14 @@ extension RaftCore {
         return state.peers.map(\.match).min()
     }
 
+    /// For each member that has answered this leader in so many ticks, the last entry that it does not need any more.
+    package func unneededEntries(heardWithin ticks: Int) -> [LogIndex] {
+        guard case .leader(let state) = role else { return [] }
+        return state.peers.filter { now - $0.heardAt <= ticks }.map { peer in
+            peer.state == .replicate ? peer.match : peer.next.previous
+        }
+    }
+
     /// Sets the election timeout, for scenarios that control when an election happens.
     package mutating func overrideElectionTimeout(ticks: Int) { electionTimeout = ticks }
 }

@@ -38,7 +38,8 @@ package struct ServerConfiguration: Equatable, Sendable {
     package var engine = EngineChoice.lmdb
     static let snapshotCountDefault: UInt64 = 10_000
     package var snapshotCount = snapshotCountDefault
-    package var snapshotCatchUpEntries: UInt64 = 5_000
+    package var snapshotCatchUpEntries = Self.snapshotCatchUpEntriesDefault
+    package static let snapshotCatchUpEntriesDefault: UInt64 = 5_000
     package var heartbeatIntervalMilliseconds = 100
     package var electionTimeoutMilliseconds = 1_000
     package var listenPeerURLs = [ServerURL(host: "localhost", port: 2380)]

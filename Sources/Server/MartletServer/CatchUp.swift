@@ -17,6 +17,7 @@ final class CatchUp: @unchecked Sendable {
     /// or two would have been over.
     private static let leaderlessTimeouts = 3
     private static let lookInterval = TimeAmount.milliseconds(100)
+    private static let quickRead = TimeAmount.milliseconds(20)
     /// When a start is worth a line in the log, and how often it is from then on.
     private static let reportInterval = TimeAmount.seconds(5)
 
@@ -68,11 +69,18 @@ final class CatchUp: @unchecked Sendable {
         }
     }
 
-    private func ask() {
+    /// The cluster goes on writing during a long read, and clients would wait for that. So the member reads again,
+    /// until a read is quick or no quicker than the one before.
+    private func ask(before: TimeAmount = .hours(1)) {
         guard !isOver else { return }
+        let start = eventLoop.now
         store.client(on: eventLoop).read(as: .member) { [self] result in
-            if case .success(let view) = result, isKnown(to: view.cluster) { return finish(.withTheCluster) }
-            eventLoop.scheduleTask(in: .milliseconds(20)) { [self] in ask() }
+            guard case .success(let view) = result, isKnown(to: view.cluster) else {
+                eventLoop.scheduleTask(in: .milliseconds(20)) { [self] in ask() }
+                return
+            }
+            let taken = eventLoop.now - start
+            if taken > Self.quickRead, taken < before { ask(before: taken) } else { finish(.withTheCluster) }
         }
     }
 

@@ -124,11 +124,15 @@ struct ReplicaNode: Sendable {
         options.snapshotCount = configuration.snapshotCount
         options.catchUpEntries = configuration.snapshotCatchUpEntries
         options.followerEntriesMax = 100 * min(configuration.snapshotCatchUpEntries, 1 << 32)
+        // An operator who has asked for a short log does not want it to grow for members that are away.
+        if options.catchUpEntries >= ServerConfiguration.snapshotCatchUpEntriesDefault { options.absentTimeouts = 30 }
         options.requestTimeoutNanoseconds = 5_000_000_000 + 2 * configuration.electionTimeoutNanoseconds
         options.suspectsEarly = true
         options.outlastsDiskFaults = true
         // The engine only appends, so small batches cost no more, and the log's fdatasync never waits behind much.
         (options.flushBytes, options.unflushedBytesMax, options.entryCacheBytes) = (2 << 20, 32 << 20, 16 << 20)
+        // Consensus encodes all that may be in flight at once, for a follower that comes back. Clients wait meanwhile.
+        options.maxInflightBytes = 4 << 20
         // In a small container, full buffers must leave room for everything else.
         let share = MemoryLimit.bytes / 32
         options.flushBytes = min(options.flushBytes, share)

@@ -38,14 +38,16 @@ struct LoneFollower {
         status: NodeStatus(id: 2), view: 0, applied: LogIndex(1))
     let stage: ConsensusStage<Machine>
 
-    init(firstSequence: UInt64 = 1) {
+    init(firstSequence: UInt64 = 1, configure: (inout NodeOptions) -> Void = { _ in }) {
+        var options = NodeOptions(id: 2, randomSeed: 1, firstSequence: firstSequence)
+        configure(&options)
         let core = RaftCore(
             options: RaftCore.Options(id: 2, randomSeed: 1),
             restored: RaftCore.Restored(
                 hardState: HardState(term: Term(1)), configuration: voters, snapshotIndex: LogIndex(1),
                 snapshotTerm: Term(1), entries: [], applied: LogIndex(1)))
         stage = ConsensusStage<Machine>(
-            core: core, options: NodeOptions(id: 2, randomSeed: 1, firstSequence: firstSequence), recovered: [],
+            core: core, options: options, recovered: [],
             applied: LogIndex(1), base: LogIndex(1),
             outlets: .init(
                 log: log, apply: apply, transport: transport, published: published,

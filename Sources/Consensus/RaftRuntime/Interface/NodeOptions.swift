@@ -55,6 +55,8 @@ package struct NodeOptions: Sendable {
     /// A leader keeps up to this many for a follower that is receiving entries or a snapshot. Under heavy load, the
     /// entries above are those of a tenth of a second.
     package var followerEntriesMax: UInt64 = 0
+    /// For how many election timeouts a silent follower counts as such a one. A restart must not cost it a snapshot.
+    package var absentTimeouts = 1
 
     /// Applied writes are flushed to the engine after this time, or when this many bytes wait.
     ///

@@ -721,9 +721,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         guard needless.rawValue > options.catchUpEntries else { return }
         var target = LogIndex(needless.rawValue - options.catchUpEntries)
         let floor = LogIndex(needless.rawValue - min(needless.rawValue, options.followerEntriesMax))
-        for peer in core.status.peers where peer.state != .probe {
-            let needed = max(peer.match, peer.pendingSnapshot)
-            if needed >= floor { target = min(target, needed) }
+        for index in core.unneededEntries(heardWithin: options.absentTimeouts * options.electionTicks) {
+            if index >= max(floor, cutUpTo) { target = min(target, index) }
         }
         guard target > cutUpTo, target.rawValue - cutUpTo.rawValue >= options.snapshotCount else { return }
         cutLog(upTo: target)

@@ -1,0 +1,34 @@
+import RaftCore
+import Testing
+
+@testable import RaftRuntime
+
+@Suite struct LogCutTests {
+    /// Member 3 answers nothing, as if it restarted, while member 1 takes a hundred entries.
+    @Test(arguments: [(ticks: 29, isCut: false), (ticks: 32, isCut: true)])
+    func `a leader keeps its log for a member that is away, but not for ever`(ticks: UInt64, isCut: Bool) {
+        let member = LoneFollower { options in
+            (options.snapshotCount, options.catchUpEntries, options.followerEntriesMax) = (10, 5, 500)
+            options.absentTimeouts = 3
+        }
+        func fromFirst(_ body: Message.Body) -> ConsensusInput<CountingMachine> {
+            .receivedAlone(Message(from: 1, to: 2, term: Term(2), body: body))
+        }
+        func finishWrites() { for case .write(let id, _) in member.log.take() { member.process([.persisted(id)]) } }
+        member.process([.receivedAlone(Message(from: 1, to: 2, term: Term(1), body: .timeoutNow))])
+        finishWrites()
+        member.process([fromFirst(.voteReply(VoteReply(isGranted: true)))])
+        member.process([
+            fromFirst(.propose(Array(repeating: Proposal(payload: Array(repeating: 1, count: 17)), count: 100)))
+        ])
+        finishWrites()
+        let last = member.published.status.lastIndex
+        #expect(last == LogIndex(102))
+        for tick in 1...ticks {
+            var inputs = [fromFirst(.appendEntriesReply(AppendEntriesReply(index: last, outcome: .accepted)))]
+            member.stage.process(&inputs, now: tick * 100_000_000)
+        }
+        member.process([.applied(last), .durable(last)])
+        #expect(member.log.take().contains { if case .cut = $0 { true } else { false } } == isCut)
+    }
+}
