@@ -640,7 +640,9 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         }
         if !logBatch.isEmpty {
             if isHeavy(logBatch) { heavyUntil = now + options.heavyWriteNanoseconds }
-            if logBatch.count == 1, now >= heavyUntil, disk.fault == nil, isSmall(logBatch[0]) {
+            // Answers that are due must not wait for the fdatasync of later writes.
+            let owesAnswers = commit > handedOver && core.currentRole == .leader || !readsReady.isEmpty
+            if logBatch.count == 1, !owesAnswers, now >= heavyUntil, disk.fault == nil, isSmall(logBatch[0]) {
                 outlets.log.postAndRun(logBatch[0])
             } else {
                 outlets.log.post(contentsOf: logBatch)
