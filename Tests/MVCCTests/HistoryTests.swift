@@ -56,10 +56,13 @@ import Testing
         var member = try Member()
         member.state.recordsChanges = true
         var recorded: [Change] = []
+        var replaced: [ChangeID: IndexedChange] = [:]
         for step in 0..<300 {
             _ = try member.apply(source.command())
             source.revision = member.state.revision.rawValue
-            recorded += member.state.takeChanges()
+            let new = member.state.takeChanges()
+            recorded += new
+            for place in new.indices { replaced[new[place].id] = new.replaced(at: place) }
             if source.random.chance(10) { try member.flushStep() }
             if source.random.chance(10) { _ = try member.state.housekeepingStep(maxRows: 3) }
             guard step % 20 == 19 else { continue }
@@ -73,7 +76,15 @@ import Testing
                 $0.id.revision.rawValue >= from && only?.contains($0.keyValue.key) ?? true
             }
             #expect(collector.changes == expected)
-            var pairs = PreviousPairs(of: expected, in: view)
+            var some = RecordedChanges()
+            for change in expected {
+                let indexed = IndexedChange(change.kind, change.id.revision.rawValue, change.id.number)
+                let attributes = KeyAttributes(createRevision: change.keyValue.createRevision.rawValue)
+                change.keyValue.key.withUnsafeBytes {
+                    some.append($0, indexed, VersionRecord(attributes: attributes), replacing: replaced[change.id])
+                }
+            }
+            var pairs = PreviousPairs(of: some, in: view)
             for (place, (change, previous)) in zip(expected, collector.previous).enumerated() {
                 if source.random.chance(80) {
                     try pairs.withPairs(at: place) { _, found in #expect(previous == found.map { KeyValue($0) }) }
@@ -87,6 +98,29 @@ import Testing
                 }
             }
         }
+    }
+
+    @Test(arguments: 0..<10)
+    func `looking ahead changes no result, whatever was announced`(seed: UInt64) throws {
+        var source = CommandSource(seed: seed)
+        var (plain, ahead) = (try Member().state, try Member().state)
+        for _ in 0..<60 {
+            source.revision = plain.revision.rawValue
+            let records = (0..<16).map { _ in CommandCodec.encode(source.command()) }
+            for record in records where source.random.chance(95) {
+                try record.withUnsafeBytes { try ahead.expect(encoded: $0) }
+            }
+            ahead.lookAhead()
+            for record in records {
+                let position = LogPosition(index: plain.applied.index + 1, term: 1)
+                try record.withUnsafeBytes { bytes in
+                    let due = try plain.apply(encoded: bytes, at: position)
+                    #expect(try ahead.apply(encoded: bytes, at: position) == due)
+                }
+                if source.random.chance(10) { _ = try ahead.housekeepingStep(maxRows: 3) }
+            }
+        }
+        #expect(ahead.runningHash == plain.runningHash)
     }
 
     @Test func compactedHistoryIsRefused() throws {

@@ -123,7 +123,7 @@ extension ReadView {
 
 /// Reads the pairs that some changes have replaced, for watchers.
 package struct PreviousPairs {
-    private let changes: [Change]
+    private let changes: RecordedChanges
     private let reader: VersionReader
     private var lastPlace: Int?
     /// Versions that are expected to be read next, in reverse order.
@@ -131,28 +131,28 @@ package struct PreviousPairs {
 
     fileprivate static let aheadMax = 64
 
-    package init(of changes: [Change], in view: ReadView) { (self.changes, reader) = (changes, view.reader) }
+    package init(of changes: RecordedChanges, in view: ReadView) { (self.changes, reader) = (changes, view.reader) }
 
     /// Calls `body` with the pair of a change, and the one before it. That is nil if the change has created the key, or
     /// if the previous revision can no longer be read.
     package mutating func withPairs(
         at place: Int, _ body: (BorrowedKeyValue, _ previous: BorrowedKeyValue?) -> Void
     ) throws(StateError) {
-        let change = changes[place]
-        let revision = change.id.revision
         defer { lastPlace = place }
-        try change.keyValue.withBorrowed { pair throws(StateError) in
+        let changes = changes
+        try changes.withChange(at: place) { change throws(StateError) in
+            let (pair, revision) = (change.keyValue, change.id.revision)
             guard pair.createRevision != revision, revision.rawValue > reader.compactRevision else {
                 return body(pair, nil)
             }
-            guard let replaced = change.replaced else {
+            guard let replaced = changes.replaced(at: place) else {
                 return body(pair, try unsafe reader.pair(pair.key, at: revision.rawValue - 1))
             }
             while let next = ahead.last, next.change != replaced { ahead.removeLast() }
             // After two changes in a row, somebody probably watches most of them.
             if ahead.isEmpty, lastPlace == place - 1 {
-                ahead = changes[place...].prefix(Self.aheadMax).reversed().compactMap { change in
-                    change.replaced.map { IndexedVersion(change: $0) }
+                ahead = (place..<changes.count).prefix(Self.aheadMax).reversed().compactMap { place in
+                    changes.replaced(at: place).map { IndexedVersion(change: $0) }
                 }
                 reader.findRecords(of: &ahead)
             }

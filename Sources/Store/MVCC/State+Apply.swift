@@ -24,7 +24,7 @@ extension State {
     /// Most commands are puts. Their key and value are copied directly from the record to the rows.
     /// - Returns: nil if the key does not have the expected revision. Then nothing has changed.
     mutating func apply(_ put: CommandCodec.BorrowedPut, wantsAnswer: Bool) throws(StateError) -> Outcome.Result? {
-        let found = unsafe index.liveKey(put.key)
+        let found = unsafe lookahead.liveKey(put.key, in: index)
         guard let expected = put.expectedRevision else { return try apply(put, over: found, wantsAnswer: wantsAnswer) }
         guard expected == found?.version.change.revision ?? 0 else { return nil }
         let result = try apply(put, over: found, wantsAnswer: wantsAnswer)
@@ -161,9 +161,6 @@ extension State {
         } else {
             unsafe write(put.key, change, VersionRecord(attributes: attributes, value: put.value), over: found)
         }
-        if recordsChanges, let found, found.version.change.revision < change.revision {
-            changes[changes.count - 1].replaced = found.version.change
-        }
         unsafe moveAttachment(of: put.key, from: before.lease, to: attributes.lease)
         writing.count += 1
         return PutAnswer(revision: writing.next, previous: wantsPrevious ? previous : nil)
@@ -229,8 +226,8 @@ extension State {
             noteWritten(bytes: 2 * RevisionRow.keyBytes + recordCount + listedCount)
         }
         guard recordsChanges else { return }
-        changes.append(
-            Change(kind: change.kind, id: change.id, keyValue: unsafe KeyValue(BorrowedKeyValue(key, change, record))))
+        let replaced = live?.version.change
+        unsafe changes.append(key, change, record, replacing: replaced?.revision == change.revision ? nil : replaced)
     }
 }
 

@@ -36,7 +36,8 @@ package struct State: Sendable {
 
     /// Whether to record changes for ``takeChanges()``.
     package var recordsChanges = false
-    var changes: [Change] = []
+    var changes = RecordedChanges()
+    var lookahead = KeyIndex.Lookahead()
     #if MARTLET_MUTATIONS
         /// Intentional mistakes, to test whether the simulator finds them.
         package var faults: HistoryFaults = []
@@ -99,8 +100,8 @@ package struct State: Sendable {
     }
 
     /// Returns the changes since the last call, in order, if ``recordsChanges`` was on.
-    package mutating func takeChanges() -> [Change] {
-        defer { changes.removeAll() }
+    package mutating func takeChanges() -> RecordedChanges {
+        defer { changes = RecordedChanges(like: changes) }
         return changes
     }
 
@@ -143,6 +144,13 @@ package struct State: Sendable {
             throw error
         }
     }
+
+    /// Announces a record that will be applied soon. After the last, call ``lookAhead()``. Neither changes a result.
+    package mutating func expect(encoded record: UnsafeRawBufferPointer) throws(StateError) {
+        if let put = try unsafe CommandCodec.decodeIfPut(record) { unsafe lookahead.add(put.key) }
+    }
+
+    package mutating func lookAhead() { lookahead.search(in: index) }
 
     /// Applies the command in a log record.
     package mutating func apply(

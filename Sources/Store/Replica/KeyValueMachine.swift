@@ -139,6 +139,17 @@ package final class KeyValueMachine: NodeMachine {
         untoldHashes.removeAll(keepingCapacity: true)
     }
 
+    package func expect(_ entries: ArraySlice<Entry>) {
+        for entry in entries where entry.kind == .command {
+            entry.payload.withUnsafeBytes { payload in
+                guard let logged = ProposalID.command(of: payload).flatMap(LoggedCommand.init) else { return }
+                // A record that cannot be decoded fails when its turn comes.
+                if logged.kind == .keyValue { try? state.expect(encoded: logged.record) }
+            }
+        }
+        state.lookAhead()
+    }
+
     package func apply(
         _ command: UnsafeRawBufferPointer, at place: LogPlace, isAwaited: Bool
     ) throws -> ReplicaResult {

@@ -27,6 +27,8 @@ package protocol NodeMachine: AnyObject, SendableMetatype {
     /// - Parameter isAwaited: whether a client of this node waits for the result. If not, the result may omit what only
     ///   an answer needs.
     func apply(_ command: UnsafeRawBufferPointer, at place: LogPlace, isAwaited: Bool) throws -> Result
+    /// Shows the entries that come next, so that the machine can load what they need. The default does nothing.
+    func expect(_ entries: ArraySlice<Entry>)
     /// Whether these bytes are a command that can be applied.
     ///
     /// The node checks forwarded commands with this method before they get into the log, because every member must be
@@ -79,6 +81,7 @@ package protocol NodeMachine: AnyObject, SendableMetatype {
 }
 
 extension NodeMachine {
+    package func expect(_ entries: ArraySlice<Entry>) {}
     package func didPublish(_ view: View) {}
     package func objection(to change: ConfigurationChange, context: [UInt8]) -> Result? { nil }
     package var stamp: (any LeaderStamp)? { nil }

@@ -16,6 +16,8 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     /// The number of entries after which answers are sent and the view is published. In a long batch, the first answers
     /// must not wait for the last entry.
     private static var entriesPerPublication: Int { 512 }
+    /// What the machine loads for so many entries fits into the processor's nearest caches.
+    private static var entriesAhead: Int { 16 }
     /// The shortest interval at which the machine is asked for its own proposals.
     private static var askingIntervalNanoseconds: UInt64 { 100_000_000 }
     /// The pause between two steps of housekeeping, which leaves processor and disk to the clients.
@@ -153,7 +155,10 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         var sinceLastPublication = 0
         var hasConfiguration = false
         if options.repeatsBeforeTermEnds { reach(outlets.published.status.term) }
-        for entry in entries {
+        for (number, entry) in entries.enumerated() {
+            if number.isMultiple(of: Self.entriesAhead), number + 1 < entries.count {
+                machine.expect(entries[number...].prefix(Self.entriesAhead))
+            }
             precondition(
                 entry.index == machine.applied.index.next,
                 "entry \(entry.index.rawValue) after \(machine.applied.index.rawValue)")

@@ -35,6 +35,7 @@ package final class ObservedMachine<Base: NodeMachine>: NodeMachine {
     package var origin: LogPlace { base.origin }
     package var configuration: Configuration { base.configuration }
     package var view: View { get throws { try base.view } }
+    package func expect(_ entries: ArraySlice<Entry>) { base.expect(entries) }
     package func didPublish(_ view: View) { base.didPublish(view) }
     package var unflushedBytes: Int { base.unflushedBytes }
 

@@ -136,23 +136,31 @@ struct CheckpointWriter {
         var keyCount = 0
         var previous = ByteScratch()
         unsafe previousKey.withUnsafeBytes { unsafe previous.assign($0) }
-        isComplete = try unsafe index.forEachKey(in: .from(place.key)) { key, page, position in
-            let history = page.history(position, upTo: checkpoint.revision, compactedAt: compaction)
-            keyCount += 1
-            while written < history.count, keyCount <= Self.pieceKeysMax {
-                let part = history.dropFirst(written).prefix(Self.entryChangesMax)
-                unsafe Self.encode(key, after: previous.bytes, page.attributes[position], part, of: page, to: &piece)
-                if piece.count > pieceBytes, end > SealedRow.checksumBytes { break }
-                (end, written) = (piece.count, written + part.count)
-                unsafe previous.assign(key)
+        var scratch = ByteScratch()
+        let (revision, compaction) = (checkpoint.revision, compaction)
+        var next: (key: [UInt8], changes: Int)?
+        isComplete = try index.forEachPage(in: .from(place.key)) { page, positions in
+            for position in positions {
+                let key = unsafe page.keys.key(position, in: &scratch)
+                let history = page.history(position, upTo: revision, compactedAt: compaction)
+                keyCount += 1
+                while written < history.count, keyCount <= Self.pieceKeysMax {
+                    let part = history.dropFirst(written).prefix(Self.entryChangesMax)
+                    unsafe Self.encode(
+                        key, after: previous.bytes, page.attributes[position], part, page.changes, &piece)
+                    if piece.count > pieceBytes, end > SealedRow.checksumBytes { break }
+                    (end, written) = (piece.count, written + part.count)
+                    unsafe previous.assign(key)
+                }
+                if written < history.count || keyCount > Self.pieceKeysMax {
+                    next = (unsafe Array(key), written)
+                    return false
+                }
+                written = 0
             }
-            if written < history.count || keyCount > Self.pieceKeysMax {
-                place = (unsafe Array(key), written)
-                return false
-            }
-            written = 0
             return true
         }
+        if let next { place = next }
         previousKey = unsafe Array(previous.bytes)
         var value = Array(piece.bytes[..<end])
         let key = checkpoint.rowKey(ofPiece: checkpoint.pieceCount)
@@ -163,7 +171,7 @@ struct CheckpointWriter {
 
     private static func encode(
         _ key: UnsafeRawBufferPointer, after previous: UnsafeRawBufferPointer, _ attributes: KeyAttributes,
-        _ changes: Range<Int>, of page: IndexPage, to piece: inout ByteWriter
+        _ changes: Range<Int>, _ all: [IndexedChange], _ piece: inout ByteWriter
     ) {
         let shared = unsafe sharedPrefixCount(previous, key)
         // Three lengths, three attributes and two numbers for each change, of ten bytes at most.
@@ -175,7 +183,7 @@ struct CheckpointWriter {
             unsafe end = unsafe storeVarint(UInt64(changes.count), at: attributes.store(at: end))
             var revision = attributes.createRevision
             for place in changes {
-                let change = page.changes[place]
+                let change = all[place]
                 let distance = change.revision &- revision
                 unsafe end = unsafe storeVarint(UInt64(bitPattern: distance << 1 ^ distance >> 63), at: end)
                 unsafe end = unsafe storeVarint(UInt64(change.number) << 1 | (change.isPut ? 0 : 1), at: end)

@@ -67,17 +67,23 @@ final class IndexNode: Sendable {
         }
     }
 
-    /// The child below which a key belongs, for a search that finds nothing of it in the processor's caches.
+    /// Starts loading what a search in this node will need.
     @inline(__always)
-    func child(for key: UnsafeRawBufferPointer) -> IndexNode {
+    func prefetch() {
+        guard !isLeaf else { return content.withLock { $0.page.prefetch() } }
         separators.prefetch()
         children.prefetch(bytes: 256)
+    }
+
+    /// Starts loading the child below which a key belongs, and returns its position.
+    @inline(__always)
+    func prefetchChild(for key: UnsafeRawBufferPointer) -> Int {
         let place = unsafe place(of: key)
         let address = unsafe children.withUnsafeBytes {
             unsafe $0.load(fromByteOffset: place * MemoryLayout<IndexNode>.stride, as: UInt.self)
         }
         prefetchMemory(at: address, bytes: 160)
-        return children[place]
+        return place
     }
 
     /// The position of the child below which a key belongs.

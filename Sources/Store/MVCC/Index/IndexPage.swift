@@ -49,6 +49,14 @@ struct IndexPage: Sendable {
         changes.prefetch(bytes: 0)
     }
 
+    /// Starts loading what a put of this key will read and move.
+    func prefetch(_ key: UnsafeRawBufferPointer) {
+        let (place, isKnown) = unsafe keys.search(key)
+        guard isKnown else { return }
+        attributes.prefetch(place..<place + 1)
+        changes.prefetch((Int(ends[place]) - 1..<changes.count).prefix(48))
+    }
+
     /// The positions in ``changes`` of a key's changes up to a revision.
     func history(_ place: Int, upTo revision: Int64 = .max) -> Range<Int> {
         let start = place == 0 ? 0 : Int(ends[place - 1])

@@ -42,7 +42,10 @@ struct KeyIndex: Sendable {
     @inline(__always)
     private func leaf(for key: UnsafeRawBufferPointer) -> IndexNode {
         var node = root
-        while !node.isLeaf { node = unsafe node.child(for: key) }
+        while !node.isLeaf {
+            node = unsafe node.children[node.prefetchChild(for: key)]
+            node.prefetch()
+        }
         return node
     }
 
@@ -50,7 +53,6 @@ struct KeyIndex: Sendable {
     @inline(__always)
     func withPage<R: Sendable>(of key: UnsafeRawBufferPointer, _ body: (IndexPage, Int) -> R?) -> R? {
         unsafe leaf(for: key).content.withLock { content in
-            content.page.prefetch()
             let (place, isKnown) = unsafe content.page.keys.search(key)
             return isKnown ? body(content.page, place) : nil
         }
@@ -104,13 +106,63 @@ struct KeyIndex: Sendable {
         fileprivate let place: Int
     }
 
-    func liveKey(_ key: UnsafeRawBufferPointer) -> LiveKey? {
-        let leaf = unsafe leaf(for: key)
-        return leaf.content.withLock { content in
-            content.page.prefetch()
+    func liveKey(_ key: UnsafeRawBufferPointer) -> LiveKey? { unsafe Self.liveKey(key, in: leaf(for: key)) }
+
+    private static func liveKey(_ key: UnsafeRawBufferPointer, in leaf: IndexNode) -> LiveKey? {
+        leaf.content.withLock { content in
             let (place, isKnown) = unsafe content.page.keys.search(key)
             guard isKnown, let version = content.page.version(place, at: .max) else { return nil }
             return LiveKey(version: version, leaf: leaf, place: place)
+        }
+    }
+
+    /// The leaves of the keys that will be put next.
+    ///
+    /// In a large index, a search waits for the memory five times in a row. Here many keys go down the tree side by
+    /// side, so their waits overlap.
+    struct Lookahead: Sendable {
+        private var keyBytes: [UInt8] = []
+        private var keyPlaces: [Range<Int>] = []
+        /// The last one is for the next key. They are the index's leaves as long as it has this root.
+        private var leaves: [IndexNode] = []
+        private var root: IndexNode?
+
+        mutating func add(_ key: UnsafeRawBufferPointer) {
+            keyPlaces.append(keyBytes.count..<keyBytes.count + key.count)
+            unsafe keyBytes.append(contentsOf: key)
+        }
+
+        mutating func search(in index: KeyIndex) {
+            keyPlaces.reverse()
+            var nodes = [IndexNode](repeating: index.root, count: keyPlaces.count)
+            var places = [Int](repeating: 0, count: nodes.count)
+            unsafe keyBytes.withUnsafeBytes { [keyPlaces] bytes in
+                func key(_ lane: Int) -> UnsafeRawBufferPointer {
+                    unsafe UnsafeRawBufferPointer(rebasing: bytes[keyPlaces[lane]])
+                }
+                while nodes.contains(where: { !$0.isLeaf }) {
+                    for lane in nodes.indices where !nodes[lane].isLeaf {
+                        places[lane] = unsafe nodes[lane].prefetchChild(for: key(lane))
+                    }
+                    for lane in nodes.indices where !nodes[lane].isLeaf {
+                        nodes[lane] = nodes[lane].children[places[lane]]
+                        nodes[lane].prefetch()
+                    }
+                }
+                for lane in nodes.indices { nodes[lane].content.withLock { unsafe $0.page.prefetch(key(lane)) } }
+            }
+            (leaves, root) = (nodes, nodes.isEmpty ? nil : index.root)
+            keyBytes.removeAll(keepingCapacity: keyBytes.count < 64 << 10)
+            keyPlaces.removeAll(keepingCapacity: true)
+        }
+
+        /// The same as the index would answer. A key that is not the expected one costs a search of its own.
+        mutating func liveKey(_ key: UnsafeRawBufferPointer, in index: KeyIndex) -> LiveKey? {
+            defer { if leaves.isEmpty { root = nil } }
+            if let leaf = leaves.popLast(), root === index.root, let live = unsafe KeyIndex.liveKey(key, in: leaf) {
+                return live
+            }
+            return unsafe index.liveKey(key)
         }
     }
 

@@ -144,6 +144,15 @@ extension Array {
         }
     }
 
+    @inline(__always)
+    func prefetch(_ places: Range<Int>) {
+        let stride = MemoryLayout<Element>.stride
+        unsafe withUnsafeBufferPointer {
+            prefetchMemory(
+                at: UInt(bitPattern: $0.baseAddress) &+ UInt(places.lowerBound * stride), bytes: places.count * stride)
+        }
+    }
+
     /// Grows by a quarter where an array would double. The index consists of small arrays, so that saves a fifth of it.
     mutating func makeRoom(for more: Int) {
         if count + more > capacity { reserveCapacity(count + more + Swift.max(count / 4, 8)) }

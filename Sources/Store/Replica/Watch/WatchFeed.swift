@@ -7,19 +7,19 @@ package struct ChangeBatch: Sendable {
     package var from: Revision
     package var to: Revision
     /// All changes of these revisions, in order; nil for a gap, which must be read from history.
-    package var changes: [Change]?
+    package var changes: RecordedChanges?
     /// The state after the batch, for data that the changes do not include. A gap has none, so that it does not keep a
     /// view alive.
     package var view: ReadView?
     /// The size of the keys and values that the batch keeps in memory.
     package var byteCount: Int
 
-    package init(from: Revision, to: Revision, changes: [Change], view: ReadView) {
+    package init(from: Revision, to: Revision, changes: RecordedChanges, view: ReadView) {
         self.from = from
         self.to = to
         self.changes = changes
         self.view = view
-        byteCount = changes.reduce(0) { $0 + $1.keyValue.key.count + $1.keyValue.value.count }
+        byteCount = changes.byteCount
     }
 
     /// Creates a gap.
@@ -71,7 +71,7 @@ package final class WatchFeed: Sendable {
         let isWanted = hasSubscribers.load(ordering: .sequentiallyConsistent)
         guard isWanted || state.recordsChanges else { return }
         let wasRecorded = state.recordsChanges
-        let changes = wasRecorded ? state.takeChanges() : []
+        let changes = wasRecorded ? state.takeChanges() : RecordedChanges()
         state.recordsChanges = isWanted
         guard isWanted, view.revision > published else { return }
         let from = Revision(published.rawValue + 1)

@@ -224,7 +224,7 @@ package final class WatchLoop {
             work += turn.deliveries + (reached - told)
             if reached < changes.count {
                 current = (batch, reached)
-                deliver(through: changes[reached - 1].id.revision.rawValue, of: live)
+                deliver(through: changes.revision(at: reached - 1).rawValue, of: live)
             } else {
                 deliver(through: batch.to.rawValue, of: live)
             }
@@ -234,27 +234,28 @@ package final class WatchLoop {
 
     /// Matches changes with watchers from number `first` on, revision by revision, until the turn is full.
     /// - Returns: the number of the first change that was not handled.
-    private func match(_ changes: [Change], from first: Int, _ view: ReadView) throws(StateError) -> Int {
+    private func match(_ changes: RecordedChanges, from first: Int, _ view: ReadView) throws(StateError) -> Int {
         turn.removeAll()
         var place = first
         var previousPairs: PreviousPairs?
         while place < changes.count {
-            let revision = changes[place].id.revision
-            if place > first, revision > changes[place - 1].id.revision, isTurnFull { break }
+            let revision = changes.revision(at: place)
+            if place > first, revision > changes.revision(at: place - 1), isTurnFull { break }
             if revision.rawValue > live.position {
-                let change = changes[place]
-                let interest = turn.match(change.keyValue.key, change.kind, at: revision.rawValue, in: live)
-                if interest == .change {
-                    change.keyValue.withBorrowed { turn.append(change.kind, $0, previous: nil, encoder) }
-                } else if interest == .changeAndPrevious {
+                let (kind, interest) = changes.withChange(at: place) { change in
+                    let interest = turn.match(change.keyValue.key, change.kind, at: revision.rawValue, in: live)
+                    if interest == .change { turn.append(change.kind, change.keyValue, previous: nil, encoder) }
+                    return (change.kind, interest)
+                }
+                if interest == .changeAndPrevious {
                     if previousPairs == nil { previousPairs = PreviousPairs(of: changes, in: view) }
                     try previousPairs?.withPairs(at: place) { pair, previous in
                         if previousIsOneTooOld, let revision = previous?.modRevision.rawValue,
-                            let older = try? view.pair(change.keyValue.key, at: Revision(revision - 1))
+                            let older = try? view.pair(Array(pair.key), at: Revision(revision - 1))
                         {
-                            return older.withBorrowed { turn.append(change.kind, pair, previous: $0, encoder) }
+                            return older.withBorrowed { turn.append(kind, pair, previous: $0, encoder) }
                         }
-                        turn.append(change.kind, pair, previous: previous, encoder)
+                        turn.append(kind, pair, previous: previous, encoder)
                     }
                 }
             }
@@ -450,7 +451,7 @@ private struct HistoryMatcher: HistoryVisitor {
     let cohort: Cohort
 
     func interest(in key: UnsafeRawBufferPointer, _ kind: Change.Kind, at revision: Revision) -> HistoryInterest {
-        loop.turn.match(Array(key), kind, at: revision.rawValue, in: cohort)
+        loop.turn.match(key, kind, at: revision.rawValue, in: cohort)
     }
 
     func visit(_ change: BorrowedChange, previous: BorrowedKeyValue?) {

@@ -20,6 +20,8 @@ struct WatchTurn {
     private(set) var touched: ContiguousArray<Watcher> = []
     /// A linked list for each watcher, with one element for each of its events.
     private var links: ContiguousArray<(event: Int32, next: Int32)> = []
+    /// The key that is being matched. It is kept for its memory.
+    private var key: [UInt8] = []
     private var wantsPlain = false
     private var wantsPrevious = false
     private var wantsUnencoded = false
@@ -34,11 +36,13 @@ struct WatchTurn {
 
     /// Finds the watchers of the cohort that want the change, and returns in which form they need it.
     mutating func match(
-        _ key: [UInt8], _ kind: Change.Kind, at revision: Int64, in cohort: Cohort
+        _ bytes: UnsafeRawBufferPointer, _ kind: Change.Kind, at revision: Int64, in cohort: Cohort
     ) -> HistoryInterest {
         wantsPlain = false
         wantsPrevious = false
         wantsUnencoded = false
+        key.removeAll(keepingCapacity: true)
+        key.append(contentsOf: bytes)
         let event = Int32(events.count)
         cohort.index.forEachGroup(with: key) { group in
             for watcher in group.watchers where watcher.wants(kind, at: revision) {
