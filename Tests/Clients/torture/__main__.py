@@ -4,6 +4,7 @@ import argparse
 import collections
 import contextlib
 import dataclasses
+import datetime
 import gc
 import itertools
 import math
@@ -49,7 +50,7 @@ class Seen:
 
 
 def inject(fault, members, clients, seen):
-    """`clients` has one client for each member, and under None the one that knows all members."""
+    """`clients` has one client for each member, and under None the one that knows all members. Returns a sentence."""
     ordered = wait_until_healthy(members)
     # Each thread may have a call under way.
     marks = {client: max(0, len(client.calls) - 50) for client in clients.values()}
@@ -74,7 +75,11 @@ def inject(fault, members, clients, seen):
     seen.errors.update(f"{call.method}: {call.error}" for call in spared if call.error)
     seen.slowest = max([seen.slowest] + [call.end - call.start for call in spared])
     writes = sorted(call.end for call in every if call.answer and call.value and start < call.end < end)
-    seen.gaps.append(max(later - earlier for earlier, later in itertools.pairwise([start, *writes, end])))
+    gap, since = max((later - earlier, earlier) for earlier, later in itertools.pairwise([start, *writes, end]))
+    seen.gaps.append(gap)
+    # With the time of day, as in the members' logs.
+    began = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(seconds=time.monotonic() - since)
+    return f"no write for {gap * 1000:.0f} ms, from {began.time().isoformat('milliseconds')}"
 
 
 def check(members, clients):
@@ -111,10 +116,9 @@ def torture(name, program, hosts, faults, seen):
             stack.callback(client.finish)
         for fault in sorted(faults, key=lambda fault: fault.is_last):
             time.sleep(random.random() / 10)
-            inject(fault, members, clients, seen[fault])
-            gap = seen[fault].gaps[-1] * 1000
+            outcome = inject(fault, members, clients, seen[fault])
             number = sum(len(each.gaps) for each in seen.values())
-            print(f"{name} {number}: {fault.name}: no write for {gap:.0f} ms", file=sys.stderr)
+            print(f"{name} {number}: {fault.name}: {outcome}", file=sys.stderr)
         return check(members, clients.values())
 
 
@@ -125,7 +129,9 @@ def main():
     parser.add_argument("--previous", help="the program of an earlier version, with which each cluster begins")
     parser.add_argument("--only", default="", help="only the faults with this text in their names")
     parser.add_argument("--seed", type=int, default=1, help="chooses the order of the faults (1)")
+    parser.add_argument("--flags", default="", help="more flags for all members: --flags='--heartbeat-interval=25'")
     options = parser.parse_args()
+    Member.flags = options.flags.split()
     kinds = [fault for fault in FAULTS if options.only in fault.name]
     if not kinds or options.rounds < 1:
         parser.error("nothing to do; the faults are: " + "; ".join(fault.name for fault in FAULTS))

@@ -38,6 +38,9 @@ def network():
 
 
 class Member:
+    # For all members, of Martlet and of etcd.
+    flags = []
+
     def __init__(self, program, number, hosts, directory):
         self.program, self.number, self.hosts = program, number, hosts
         self.endpoint = f"{hosts.address(number)}:2379"
@@ -65,7 +68,7 @@ class Member:
         command = [
             "nsenter", f"--net=/run/netns/{self.hosts.name(self.number)}",
             self.program, *([] if self.program == ETCD else ["serve"]),
-            f"--name=m{self.number}", f"--data-dir={self.data}", *extra,
+            f"--name=m{self.number}", f"--data-dir={self.data}", *self.flags, *extra,
             "--initial-cluster=" + ",".join(f"m{number}={url}" for number, url in peers.items()),
             f"--initial-advertise-peer-urls={peers[self.number]}", f"--listen-peer-urls={peers[self.number]}",
             f"--advertise-client-urls=http://{self.endpoint}", f"--listen-client-urls=http://{self.endpoint}",
