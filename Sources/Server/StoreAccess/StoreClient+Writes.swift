@@ -62,7 +62,7 @@ extension StoreClient {
     }
 
     /// Runs Kubernetes' transaction without taking it apart, if it passes all checks at once.
-    /// - Returns: false if nothing was done. Then pass it to ``transaction(_:size:operationsMax:as:_:)``, which refuses,
+    /// - Returns: false if nothing was done. Then call ``transaction(_:size:operationsMax:as:_:)``, which refuses,
     ///   waits and keeps records.
     package func takesShortcut(
         _ put: ConditionalPut, size: Int, as caller: Caller, _ done: @escaping Done<TransactionAnswer>

@@ -10,7 +10,7 @@ import StorageEngine
 /// Searches for many keys of a table at once.
 ///
 /// LMDB's own search waits for the memory a dozen times in a row, which is most of the cost of a list. Here all keys go
-/// down the tree side by side, so their waits overlap. And keys begin with a revision, so a key's place in a page can be
+/// down the tree side by side, so their waits overlap. Keys begin with a revision, so a key's place in a page can be
 /// estimated from the page's bounds (interpolation search).
 ///
 /// The pages are not trusted: whatever is unexpected or not found is left to LMDB. ``LMDBTreeCheck`` describes their

@@ -75,7 +75,7 @@ package struct HistoryReader: Sendable {
     }
 }
 
-/// Finds the versions that changes of the history have replaced. If every change needs one, it searches for those of the
+/// Finds the versions that changes of the history have replaced. If each change needs one, it searches for those of the
 /// next changes together, which is several times faster.
 private struct PreviousVersions {
     private static let streakMin = 4
