@@ -37,6 +37,8 @@ struct Progress: Sendable {
     /// Do not send appends until the member answers: a probe is on its way, or the limit of unacknowledged appends is
     /// reached.
     var isFlowPaused = false
+    /// The tick in which the last large probe was sent.
+    var probedHeavilyAt: UInt64?
     var inflights: Inflights
     /// The newest heartbeat sequence that the member has answered.
     var answeredSequence: UInt64 = 0

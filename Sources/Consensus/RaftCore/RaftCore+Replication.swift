@@ -104,6 +104,10 @@ extension RaftCore {
 
     // MARK: Leader to follower
 
+    /// An answer to a heartbeat repeats a probe. Reads cause many heartbeats, and a member that comes back answers all
+    /// of them at once. So a probe of this size is repeated only once in a tick.
+    private static let heavyProbeBytes = 64 << 10
+
     /// Sends the new commit index to all followers, with the entries that they lack.
     private mutating func announceCommit(_ leader: inout LeaderState, into effects: inout Effects) {
         for place in leader.peers.indices where leader.peers[place].id != options.id {
@@ -144,6 +148,9 @@ extension RaftCore {
                 AppendEntries(previousIndex: previous, previousTerm: previousTerm, commit: commit, entries: [])))
         effects.emit(end == first ? .send(header) : .sendEntries(header, first: first, end: end))
         leader.peers[place].sent(to: end, bytes: bytes)
+        if leader.peers[place].state == .probe, bytes >= Self.heavyProbeBytes {
+            leader.peers[place].probedHeavilyAt = now
+        }
         if end > first, first < coldBefore { leader.peers[place].isPageUnderWay = true }
         leader.peers[place].sentCommit = commit
         return true
@@ -322,7 +329,8 @@ extension RaftCore {
         leader.peers[place].isRecentlyActive = true
         leader.peers[place].heardAt = now
         // If entries are still being read for the member, no message was lost yet, so keep waiting.
-        if !leader.peers[place].isPageUnderWay { leader.peers[place].isFlowPaused = false }
+        let hasJustProbed = leader.peers[place].state == .probe && leader.peers[place].probedHeavilyAt == now
+        if !leader.peers[place].isPageUnderWay, !hasJustProbed { leader.peers[place].isFlowPaused = false }
         if leader.peers[place].match < trail.lastIndex || leader.peers[place].state == .probe {
             sendAppend(to: place, evenIfEmpty: true, &leader, into: &effects)
         }

@@ -31,6 +31,17 @@ import Testing
         #expect(effects.ranges == [1...2])
     }
 
+    @Test func `a large probe is repeated once in a tick, however many heartbeats are answered`() {
+        var node = leader()
+        _ = propose(&node, 100_000)
+        for _ in 0..<2 {
+            let answers = (0..<5).flatMap { _ in node.receive(.heartbeatReply(HeartbeatReply(readSequence: 0)), term: 1)
+            }
+            #expect(answers.ranges == [1...2])
+            _ = node.tick(1)
+        }
+    }
+
     @Test func `a replicating follower gets everything as it comes`() {
         var node = leader()
         node.receive(accepted(1), term: 1)
