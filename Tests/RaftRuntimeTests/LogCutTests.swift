@@ -5,11 +5,11 @@ import Testing
 
 @Suite struct LogCutTests {
     /// Member 3 answers nothing, as if it restarted, while member 1 takes a hundred entries.
-    @Test(arguments: [(ticks: 29, isCut: false), (ticks: 32, isCut: true)])
-    func `a leader keeps its log for a member that is away, but not for ever`(ticks: UInt64, isCut: Bool) {
+    @Test(arguments: [(29, 2_000, false), (32, 2_000, true), (29, 1_000, true)] as [(UInt64, Int, Bool)])
+    func `a leader keeps its log for a member that is away, but not for ever`(ticks: UInt64, bytes: Int, isCut: Bool) {
         let member = LoneFollower { options in
             (options.snapshotCount, options.catchUpEntries, options.followerEntriesMax) = (10, 5, 500)
-            options.absentTimeouts = 3
+            (options.absentTimeouts, options.absentBytesMax) = (3, bytes)
         }
         func fromFirst(_ body: Message.Body) -> ConsensusInput<CountingMachine> {
             .receivedAlone(Message(from: 1, to: 2, term: Term(2), body: body))

@@ -85,12 +85,22 @@ extension RaftCore {
         return state.peers.map(\.match).min()
     }
 
-    /// For each member that has answered this leader in so many ticks, the last entry that it does not need any more.
-    package func unneededEntries(heardWithin ticks: Int) -> [LogIndex] {
-        guard case .leader(let state) = role else { return [] }
-        return state.peers.filter { now - $0.heardAt <= ticks }.map { peer in
-            peer.state == .replicate ? peer.match : peer.next.previous
+    /// The last entry that no follower needs. A follower does not count if it needs the entry `floor`, or if it is
+    /// absent, and has been silent for more ticks or lacks more bytes than `absence` allows.
+    package func lastUnneeded(floor: LogIndex, absence: (ticks: Int, bytes: Int)) -> LogIndex {
+        guard case .leader(let state) = role else { return trail.lastIndex }
+        var last = trail.lastIndex
+        for peer in state.peers {
+            let has = peer.state == .replicate ? peer.match : peer.next.previous
+            guard has < last, has >= max(floor, trail.snapshotIndex) else { continue }
+            if isPresent(peer)
+                || now - peer.heardAt <= absence.ticks
+                    && trail.bytes(from: has.next, to: trail.lastIndex.next) <= absence.bytes
+            {
+                last = has
+            }
         }
+        return last
     }
 
     /// Sets the election timeout, for scenarios that control when an election happens.

@@ -55,8 +55,10 @@ package struct NodeOptions: Sendable {
     /// A leader keeps up to this many for a follower that is receiving entries or a snapshot. Under heavy load, the
     /// entries above are those of a tenth of a second.
     package var followerEntriesMax: UInt64 = 0
-    /// For how many election timeouts a silent follower counts as such a one. A restart must not cost it a snapshot.
-    package var absentTimeouts = 1
+    /// It keeps them for a silent follower too, for so many election timeouts and up to so many bytes. A restart must
+    /// not cost a snapshot.
+    package var absentTimeouts = 0
+    package var absentBytesMax = 512 << 20
 
     /// Applied writes are flushed to the engine after this time, or when this many bytes wait.
     ///

@@ -168,6 +168,8 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             core.step(.transferLeadership(to: nil), into: &effects)
         }
         renewLog()
+        // An absent follower may have come back, or stayed away for too long.
+        if options.absentTimeouts > 0 { cutLog() }
     }
 
     private func take(_ input: Input, now: UInt64) {
@@ -721,11 +723,10 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     private func cutLog() {
         let needless = options.cutsLogBeyondState ? applied : durable
         guard needless.rawValue > options.catchUpEntries else { return }
-        var target = LogIndex(needless.rawValue - options.catchUpEntries)
         let floor = LogIndex(needless.rawValue - min(needless.rawValue, options.followerEntriesMax))
-        for index in core.unneededEntries(heardWithin: options.absentTimeouts * options.electionTicks) {
-            if index >= max(floor, cutUpTo) { target = min(target, index) }
-        }
+        let absence = (options.absentTimeouts * options.electionTicks, options.absentBytesMax)
+        let target = min(
+            LogIndex(needless.rawValue - options.catchUpEntries), core.lastUnneeded(floor: floor, absence: absence))
         guard target > cutUpTo, target.rawValue - cutUpTo.rawValue >= options.snapshotCount else { return }
         cutLog(upTo: target)
     }
