@@ -24,6 +24,7 @@ from torture.faults import FAULTS, KEY_COUNT, UPGRADE
 from torture.history import violations
 
 HEALING_SECONDS = 10
+PLANNED_CALL_SECONDS = 0.1
 # The whole history is kept for the check. A new cluster after so many faults keeps the state near its first size.
 FAULTS_PER_CLUSTER = 130
 
@@ -177,6 +178,8 @@ def main():
         gaps = seen[fault].gaps
         if fault.gaps and gaps and (statistics.median(gaps) > fault.gaps[0] or max(gaps) > fault.gaps[1]):
             failures.append(f"{fault.name}: the gaps are longer than {fault.gaps[0]} s (p50) or {fault.gaps[1]} s")
+        if fault.is_planned and seen[fault].slowest > PLANNED_CALL_SECONDS:
+            failures.append(f"{fault.name}: a call took more than {PLANNED_CALL_SECONDS} s")
         if seen[fault].by_hand or seen[fault].healing > HEALING_SECONDS:
             failures.append(f"{fault.name}: a member has not come back by itself in {HEALING_SECONDS} s")
     for failure in failures[:20]:
