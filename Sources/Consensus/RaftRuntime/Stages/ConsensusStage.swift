@@ -642,9 +642,7 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
         }
         if !logBatch.isEmpty {
             if isHeavy(logBatch) { heavyUntil = now + options.heavyWriteNanoseconds }
-            // Answers that are due must not wait for the fdatasync of later writes.
-            let owesAnswers = commit > handedOver && core.currentRole == .leader || !readsReady.isEmpty
-            if logBatch.count == 1, !owesAnswers, now >= heavyUntil, disk.fault == nil, isSmall(logBatch[0]) {
+            if logBatch.count == 1, mayWaitForDisk, now >= heavyUntil, disk.fault == nil, isSmall(logBatch[0]) {
                 outlets.log.postAndRun(logBatch[0])
             } else {
                 outlets.log.post(contentsOf: logBatch)
@@ -679,6 +677,13 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
             coldBefore = first
             core.step(.cold(before: first), into: &effects)
         }
+    }
+
+    /// Answers that are due must not wait for the fdatasync of later writes. And a leader must go on replicating if its
+    /// disk hangs: the other members can commit without it.
+    private var mayWaitForDisk: Bool {
+        guard core.currentRole == .leader else { return readsReady.isEmpty }
+        return readsReady.isEmpty && commit <= handedOver && core.currentConfiguration.voters.count < 3
     }
 
     private func answerReads() {
