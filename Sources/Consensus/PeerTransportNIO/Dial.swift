@@ -28,6 +28,7 @@ final class Dial: @unchecked Sendable {
                 eventLoop.makeCompletedFuture {
                     guard !self.isCancelled else { throw CloseReason.stopped }
                     self.channels.append(channel)
+                    channel.retransmitSteadily()
                     try configure?(channel, .dialled(host: endpoint.host, isSecure: endpoint.isSecure))
                 }
             }
@@ -47,5 +48,14 @@ final class Dial: @unchecked Sendable {
         guard isCancelled, case .success(let channel) = result else { return result }
         channel.close(promise: nil)
         return .failure(CloseReason.stopped)
+    }
+}
+
+extension Channel {
+    /// TCP doubles its pause after each lost segment, so a link stays silent for up to as long again as it was cut.
+    /// This keeps the first six pauses at their minimum while little is in flight. A system without it just goes on.
+    func retransmitSteadily() {
+        let thinLinearTimeouts = NIOBSDSocket.Option(rawValue: 16)
+        try? syncOptions?.setOption(.tcpOption(thinLinearTimeouts), value: 1)
     }
 }

@@ -123,6 +123,7 @@ package final class NIOPeerTransport: PeerTransport {
             )
             .childChannelInitializer { channel in
                 eventLoop.makeCompletedFuture {
+                    channel.retransmitSteadily()
                     try configure(channel)
                     try AcceptedConnection(eventLoop: eventLoop, context: context).attach(to: channel)
                 }

@@ -125,7 +125,7 @@ def torture(name, program, hosts, faults, seen):
 
 def main():
     parser = argparse.ArgumentParser(prog="scripts/torture", description=__doc__)
-    parser.add_argument("--rounds", type=int, default=108, help="how often Martlet gets each quick fault (108)")
+    parser.add_argument("--rounds", type=int, default=109, help="how often Martlet gets each quick fault (109)")
     parser.add_argument("--etcd-rounds", type=int, default=2, help="how often etcd gets each quick fault (2)")
     parser.add_argument("--previous", help="the program of an earlier version, with which each cluster begins")
     parser.add_argument("--only", default="", help="only the faults with this text in their names")

@@ -80,6 +80,12 @@ class Member:
         self.process.send_signal(number)
         self.process.wait(60)
 
+    def is_retransmitting(self):
+        """Whether a connection to another member still waits for TCP to repeat what a cut has lost."""
+        with open(f"/proc/{self.process.pid}/net/tcp") as table:
+            rows = [line.split() for line in table][1:]
+        return any(f":{2380:04X}" in row[1] + row[2] and row[3] == "01" and int(row[6], 16) for row in rows)
+
     def status(self):
         return self.connection.call("etcdserverpb.Maintenance/Status", {}, seconds=1)
 
@@ -114,7 +120,7 @@ class Unhealthy(Exception):
 
 
 def wait_until_healthy(members, seconds=60):
-    """Returns the members, the leader first, when each of them takes a write and they agree on the leader."""
+    """Returns the members, the leader first, when all take writes, reach each other and agree on the leader."""
     deadline = time.monotonic() + seconds
     while time.monotonic() < deadline and all(member.process.poll() is None for member in members):
         with contextlib.suppress(grpc.RpcError):
@@ -123,6 +129,7 @@ def wait_until_healthy(members, seconds=60):
             statuses = {member: member.status() for member in members}
             leaders = {status.get("leader") for status in statuses.values()}
             is_quiet = not any(status.get("errors") for status in statuses.values())
+            is_quiet = is_quiet and not any(member.is_retransmitting() for member in members)
             for member, status in statuses.items():
                 if leaders == {status["header"]["member_id"]} and is_quiet:
                     return [member] + [other for other in members if other is not member]
