@@ -229,6 +229,16 @@ class Copies(Members):
         for member in members:
             self.heals(member)
 
+    def test_a_copy_that_was_made_during_writes_starts(self):
+        (member,) = self.start(1)
+        restore, copied = self.copy(member), dict(self.expected)
+        self.write(member)
+        member.kill()
+        shutil.copy(member.data / "member/wal/durable", f"{member.data}-copy/member/wal")
+        restore()
+        self.expected = copied
+        self.check(member.start())
+
     def test_the_operator_vouches_for_a_copy(self):
         first, second, _ = self.start()
         self.cluster.kill()

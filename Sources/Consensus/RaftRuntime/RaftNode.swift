@@ -84,6 +84,9 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
         logOptions.segmentBytes = environment.segmentBytes
         logOptions.fillSliceBytes = min(logOptions.fillSliceBytes, environment.segmentBytes)
         logOptions.runInBackground = environment.runInBackground
+        logOptions.trustsMark = !environment.isCopy
+        // Without others, there is nobody to compare a copy with.
+        let mayBeOld = environment.isCopy && environment.replacesDamagedLog
         let opened = try OpenedLog.open(
             LogReplacement(in: environment.logDirectory, environment.fileSystem), logOptions, applied: applied,
             origin: machine.origin,
@@ -94,11 +97,11 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
         logReader = log.reader
         recovery = RecoveryReport(
             applied: applied.index, lastIndex: recovered.lastIndex,
-            hasLoss: environment.isCopy || recovered.hardState.loss != nil, tornTailBytes: report.tornTailBytesCut,
+            hasLoss: mayBeOld || recovered.hardState.loss != nil, tornTailBytes: report.tornTailBytesCut,
             tornTailSegment: report.segment, tornTailOffset: report.offset)
 
         var restored = try recovered.restored(configuration, applied: applied.index)
-        if environment.isCopy, !options.trustsCopies {
+        if mayBeOld, !options.trustsCopies {
             // The bound in a copy may be an old one, and a log that is known to lack entries must not pass as whole.
             restored.hardState.loss = restored.hardState.loss == nil ? .possible : .unknown
         }

@@ -1,12 +1,12 @@
 import ByteCodec
-package import Platform
+import Platform
 
 /// A small file that says how far the log is durable.
 ///
 /// Damage to the log's last batch looks like a write that a power failure has interrupted, and a missing newest segment
 /// looks like a shorter log. The mark tells them apart. It is written after an fdatasync, and is never synchronized.
 /// So it is exact after the end of a process. After a power failure it may be old or unreadable, but never ahead.
-package struct DurableMark {
+struct DurableMark {
     private static let fileName = "durable"
     private static let byteCount = 20
 
@@ -29,8 +29,8 @@ package struct DurableMark {
         return try fileSystem.open(path, fileSystem.exists(path) ? .readWrite : .create)
     }
 
-    /// Removes a mark that may not belong to the segments beside it.
-    package static func remove(in directory: String, _ fileSystem: any FileSystem) throws(FileError) {
+    /// Removes the mark of a log whose segments are gone.
+    static func remove(in directory: String, _ fileSystem: any FileSystem) throws(FileError) {
         let path = "\(directory)/\(fileName)"
         guard fileSystem.exists(path) else { return }
         try fileSystem.removeFile(path)

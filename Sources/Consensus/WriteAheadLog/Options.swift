@@ -17,6 +17,8 @@ package struct WALOptions: Sendable {
     /// If it is nil, every ``WriteAheadLog/synchronize()`` fills one slice after the current segment is half full. A
     /// simulation needs this. With a background thread, the log's own thread never waits for the filling.
     package var runInBackground: (@Sendable (_ work: @escaping @Sendable () -> Void) -> Void)?
+    /// False for a copy of a log: if the original was in use, its ``DurableMark`` may be newer than the segments.
+    package var trustsMark = true
     package var limits = Limits()
 
     package struct Limits: Sendable {

@@ -96,7 +96,8 @@ enum Recovery {
             let reason = "\(scan.reason); a later batch has a record at \(proof)"
             throw .corrupt(segment: last, offset: scan.position.offset, reason: reason)
         }
-        try DurableMark.read(in: directory, fileSystem)?.check(end: scan.position, reason: scan.reason)
+        let mark = options.trustsMark ? DurableMark.read(in: directory, fileSystem) : nil
+        try mark?.check(end: scan.position, reason: scan.reason)
         do throws(FileError) {
             try settle(window.file, scan.position, tailEnd: tail.end)
             try fileSystem.synchronizeDirectory(directory)

@@ -4,7 +4,6 @@ import PeerTransport
 import RaftCore
 import RaftRuntime
 import Replica
-import WriteAheadLog
 
 /// Opens a data directory, and puts empty parts in the place of damaged ones (decision 0036). The running node then
 /// fetches their content from the other members.
@@ -42,8 +41,6 @@ struct DirectoryRepair {
         identity = file.identity
         peers = goesOnAlone ? [] : file.peers
         isCopy = file.isCopy(in: directory.memberDirectory, logDirectory: directory.logDirectory)
-        // In a copy of a running member's directory, the mark may be newer than the segments.
-        if isCopy { try DurableMark.remove(in: directory.logDirectory, directory.fileSystem) }
         do {
             machine = try directory.openState()
         } catch {

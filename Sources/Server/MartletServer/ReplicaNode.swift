@@ -94,7 +94,7 @@ struct ReplicaNode: Sendable {
         }
         environment.runInBackground = { work in SystemThread.start(name: "wal-fill", work) }
         environment.replacesDamagedLog = machine.configuration.allVoters != [start.memberID]
-        environment.isCopy = start.isCopy && environment.replacesDamagedLog
+        environment.isCopy = start.isCopy
         environment.diskChanged = { logger.log($0) }
         nonisolated(unsafe) let handedOver = machine
         do {
