@@ -53,7 +53,7 @@ class GoogleClient(unittest.TestCase):
         waiting = waiter.unary_unary("/v3lockpb.Lock/Lock").future(protobuf.message({1: b"l", 2: 2}), 30)
         time.sleep(0.5)
         cluster.members[0].stop()
-        self.assertFalse(waiting.done())
+        self.assertFalse(waiting.done(), waiting)
         holder.unary_unary("/v3lockpb.Lock/Unlock")(protobuf.message({1: b"l/1"}), 10)
         self.assertEqual(protobuf.get(protobuf.parse(waiting.result()), 2), b"l/2")
         self.assertIn(2, protobuf.parse(holder.unary_unary("/etcdserverpb.KV/Range")(range_request(b"l/2"), 10)))

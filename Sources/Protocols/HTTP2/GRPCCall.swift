@@ -197,7 +197,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         guard beginReply(), let connection else { return }
         cancelHandler = nil
         ended(.unavailable)
-        connection.reset(self, .refusedStream)
+        connection.refuse(self)
     }
 
     private func finish(_ status: GRPCStatus, httpStatus: Int, extra: [(name: String, value: [UInt8])] = []) {

@@ -482,6 +482,22 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         needsFlush()
     }
 
+    /// Tells the peer that a stream had no effect.
+    ///
+    /// gRPC for Go and Java repeats a call after `REFUSED_STREAM`; gRPC for C only after a GOAWAY that excludes it.
+    /// That excludes all later streams too, so they get a moment to end, or to be refused as well.
+    func refuse(_ stream: HTTP2Stream) {
+        stream.isRefused = true
+        eventLoop.scheduleTask(in: .milliseconds(20)) { [self] in
+            guard stream.isOpen else { return }
+            guard hasSentFinalGoAway, streams.allSatisfy({ $0.id < stream.id || $0.isRefused }) else {
+                return reset(stream, .refusedStream)
+            }
+            codec?.submitGoAway(.noError, last: max(0, stream.id - 2))
+            needsFlush()
+        }
+    }
+
     /// Closes without waiting for streams, which end with an error.
     package func closeNow(_ reason: String) {
         eventLoop.preconditionInEventLoop()

@@ -25,6 +25,9 @@ package class HTTP2Stream: @unchecked Sendable {  // see above
     /// The peer has ended its side of the stream.
     @exclusivity(unchecked) final var peerHasEnded = false
 
+    /// The peer will be told that this stream had no effect.
+    @exclusivity(unchecked) final var isRefused = false
+
     // These belong to the deadline wheel.
     @exclusivity(unchecked) final var deadline = NIODeadline.distantFuture
     @exclusivity(unchecked) final var deadlineSlot = -1
@@ -158,6 +161,7 @@ package class HTTP2Stream: @unchecked Sendable {  // see above
         end = .notYet
         isStarved = false
         peerHasEnded = false
+        isRefused = false
         drainedMark = -1
         if drained != nil { drained = nil }
         heldBack = 0

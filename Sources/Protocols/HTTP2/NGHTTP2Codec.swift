@@ -154,9 +154,10 @@ final class NGHTTP2Codec {
     func submitShutdownNotice() { nghttp2_submit_shutdown_notice(session) }
 
     /// Sends a GOAWAY: streams that have begun may continue, but no others may begin.
-    func submitGoAway(_ code: HTTP2ErrorCode, _ text: StaticString = "") {
+    /// - Parameter last: later streams are declared to have had no effect.
+    func submitGoAway(_ code: HTTP2ErrorCode, _ text: StaticString = "", last: Int32? = nil) {
         nghttp2_submit_goaway(
-            session, UInt8(NGHTTP2_FLAG_NONE.rawValue), nghttp2_session_get_last_proc_stream_id(session),
+            session, UInt8(NGHTTP2_FLAG_NONE.rawValue), last ?? nghttp2_session_get_last_proc_stream_id(session),
             code.rawValue, text.utf8Start, text.utf8CodeUnitCount)
     }
 
