@@ -38,8 +38,9 @@ package struct ServerConfiguration: Equatable, Sendable {
     package var engine = EngineChoice.lmdb
     static let snapshotCountDefault: UInt64 = 10_000
     package var snapshotCount = snapshotCountDefault
-    package var snapshotCatchUpEntries = Self.snapshotCatchUpEntriesDefault
-    package static let snapshotCatchUpEntriesDefault: UInt64 = 5_000
+    package var snapshotCatchUpEntries: UInt64 = 5_000
+    /// Whether one of these two is below its default.
+    package var asksForShortLog: Bool { snapshotCount < 10_000 || snapshotCatchUpEntries < 5_000 }
     package var heartbeatIntervalMilliseconds = 100
     package var electionTimeoutMilliseconds = 1_000
     package var listenPeerURLs = [ServerURL(host: "localhost", port: 2380)]

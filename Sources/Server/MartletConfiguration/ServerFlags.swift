@@ -371,7 +371,8 @@ enum ServerFlags {
             "snapshot-catchup-entries", .features, .number("number", 1...UInt64.max / 4, \.snapshotCatchUpEntries),
             default: "5000",
             "How many applied entries the log keeps when it is cut, for members that are a little behind. "
-                + "From 5000 on, a leader also keeps what a member has missed in up to 30 election timeouts."),
+                + "Unless this or --snapshot-count is lowered, a leader also keeps what a member has missed "
+                + "in 30 election timeouts, up to 512 MiB."),
         flag(
             "force-new-cluster", .unsafe, .boolean(\.forceNewCluster), default: "false",
             "After a majority of the members is lost for good: let this one go on alone as the whole cluster, with all "

@@ -125,7 +125,7 @@ struct ReplicaNode: Sendable {
         options.catchUpEntries = configuration.snapshotCatchUpEntries
         options.followerEntriesMax = 100 * min(configuration.snapshotCatchUpEntries, 1 << 32)
         // An operator who has asked for a short log does not want it to grow for members that are away.
-        if options.catchUpEntries >= ServerConfiguration.snapshotCatchUpEntriesDefault { options.absentTimeouts = 30 }
+        if !configuration.asksForShortLog { options.absentTimeouts = 30 }
         options.requestTimeoutNanoseconds = 5_000_000_000 + 2 * configuration.electionTimeoutNanoseconds
         options.suspectsEarly = true
         options.outlastsDiskFaults = true
