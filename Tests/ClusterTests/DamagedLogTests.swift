@@ -40,7 +40,7 @@ extension ClusterTests {
         }
     }
 
-    private static let tornText = "cut a write that was never acknowledged from the log's end"
+    private static let tornText = "cut an incomplete write from the log's end"
 
     /// What a power cut may leave of the batch that was being written: a later sector of it, without the first.
     private static func tear(_ member: TestMember) throws {

@@ -61,7 +61,7 @@ extension RaftNode.RecoveryReport {
     package func warnOfTornTail(_ logger: Logger) {
         guard tornTailBytes > 0 else { return }
         logger.warning(
-            "cut a write that was never acknowledged from the log's end",
+            "cut an incomplete write from the log's end",
             metadata: [
                 "bytes": "\(tornTailBytes)", "segment": "\(tornTailSegment)", "offset": "\(tornTailOffset)",
             ])

@@ -141,9 +141,10 @@ final class CatchUp: @unchecked Sendable {
                 + "and restart it; if it has run, that may lose the writes after revision \(revision)"
         }
         let lost = status.isJoining ? "its whole state" : "what came after revision \(revision)"
-        return "it has lost \(lost), and too few whole members run to elect a leader. Start the others. If they are "
-            + "damaged or gone too, start the member with the highest revision with --force-new-cluster, and add the "
-            + "others anew; the writes after that revision are lost. If no member has a state, restore a backup. "
+        return "it has lost \(lost), and too few whole members run to elect a leader. Start the others. If a "
+            + "majority is damaged or gone, start one member with --force-new-cluster, and add the others anew. Take a "
+            + "whole one that was up to date, even if it answers nothing now. Otherwise take the one with the highest "
+            + "revision; the writes after that revision are lost. If no member has a state, restore a backup. "
             + "This member's former files are kept in the folders \"damaged\" of its log and its state"
     }
 
