@@ -1,6 +1,7 @@
 import Foundation
 import Platform
 import PlatformPOSIX
+import Synchronization
 import Testing
 import WriteAheadLog
 
@@ -34,6 +35,30 @@ import WriteAheadLog
             #expect(again.openReport.firstSegment == first)
             #expect(again.openReport.wasSealed)
             #expect(found == kept.filter { $0.location.segment >= first })
+        }
+    }
+
+    /// Freeing a segment took 25 ms, in which no write was answered.
+    @Test func `a cut leaves the freeing of its segments to the background`() async throws {
+        try await withDirectory { directory in
+            let work = Mutex<[@Sendable () -> Void]>([])
+            var options = testOptions()
+            options.runInBackground = { piece in work.withLock { $0.append(piece) } }
+            var kept: [Kept] = []
+            var log = try openLog(POSIXFileSystem(), options, directory: directory, into: &kept)
+            while log.segments.count < 3 { try log.keep(1, payload(1, 300), in: &kept) }
+            try log.synchronize()
+            func removedButOpen() throws -> Int {
+                try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count { name in
+                    let path =
+                        (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/" + name)) ?? ""
+                    return path.hasPrefix(directory) && path.hasSuffix(".wal (deleted)")
+                }
+            }
+            try log.cut(before: kept[kept.count - 1].location)
+            #expect(try removedButOpen() == 2)
+            for piece in work.withLock({ $0 }) { piece() }
+            #expect(try removedButOpen() == 0)
         }
     }
 

@@ -12,7 +12,7 @@ package struct WALOptions: Sendable {
     package var segmentBytes = 64 << 20
     /// The number of bytes that are filled with zeros at a time.
     package var fillSliceBytes = 1 << 20
-    /// Runs work in the background, to fill the next segment with zeros.
+    /// Runs work in the background, to fill the next segment with zeros, and to free removed ones.
     ///
     /// If it is nil, every ``WriteAheadLog/synchronize()`` fills one slice after the current segment is half full. A
     /// simulation needs this. With a background thread, the log's own thread never waits for the filling.

@@ -353,6 +353,10 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         while firstSegment < end {
             do throws(FileError) {
                 let path = directory + "/" + SegmentFormat.name(firstSegment)
+                // The system frees a file's pages and blocks when its last user closes it, which takes as long as fifty
+                // writes. So let another thread be that user.
+                let last = options.runInBackground == nil ? nil : try? fileSystem.open(path, .read)
+                defer { if let last { options.runInBackground? { last.close() } } }
                 if fileSystem.exists(path) { try fileSystem.removeFile(path) }
                 try fileSystem.synchronizeDirectory(directory)
             } catch {
