@@ -1,7 +1,7 @@
 /// What the core knows about the log: the term and payload size of each entry, and whether it changes the
 /// configuration. The payloads themselves are only in the log.
 ///
-/// Terms never decrease along the log, so they are stored as runs. Each entry takes four bytes.
+/// Terms never decrease along the log, so they are stored as runs. Each entry takes eight bytes.
 ///
 /// Invariants:
 /// 1. The entries are `firstIndex ... lastIndex` without a gap; ``snapshotIndex`` is the place before them.
@@ -17,13 +17,13 @@ struct LogTrail: Sendable {
     private(set) var snapshotIndex: LogIndex
     private(set) var lastIndex: LogIndex
     private var runs: [Run]
-    /// The payload sizes. Those before `head` belong to removed entries.
-    private var sizes: [UInt32] = []
+    /// The running sum of the payload sizes, up to ``snapshotIndex`` (at `head`) and up to each entry after it.
+    private var sums = [0]
     private var head = 0
     private var configurationIndexes: [LogIndex] = []
 
-    /// With fewer unused sizes than this, it is not worth moving the others.
-    private static let deadSizesMin = 4096
+    /// With fewer unused sums than this, it is not worth moving the others.
+    private static let deadSumsMin = 4096
 
     init(snapshotIndex: LogIndex, snapshotTerm: Term) {
         self.snapshotIndex = snapshotIndex
@@ -80,7 +80,7 @@ struct LogTrail: Sendable {
         precondition(term >= lastTerm, "term \(term.rawValue) after term \(lastTerm.rawValue) at \(lastIndex.rawValue)")
         lastIndex = lastIndex.next
         if term > lastTerm { runs.append(Run(first: lastIndex, term: term)) }
-        sizes.append(UInt32(clamping: payloadBytes))
+        sums.append(sums[sums.count - 1] + payloadBytes)
         if isConfiguration { configurationIndexes.append(lastIndex) }
     }
 
@@ -88,7 +88,7 @@ struct LogTrail: Sendable {
     mutating func truncate(from first: LogIndex) {
         guard first <= lastIndex else { return }
         precondition(first > snapshotIndex, "truncation at \(first.rawValue), snapshot at \(snapshotIndex.rawValue)")
-        sizes.removeLast(Int(lastIndex.rawValue - first.rawValue) + 1)
+        sums.removeLast(Int(lastIndex.rawValue - first.rawValue) + 1)
         lastIndex = first.previous
         while runs.count > 1, runs[runs.count - 1].first > lastIndex { runs.removeLast() }
         while let last = configurationIndexes.last, last > lastIndex { configurationIndexes.removeLast() }
@@ -103,8 +103,8 @@ struct LogTrail: Sendable {
         runs[0].first = index
         head += Int(index.rawValue - snapshotIndex.rawValue)
         snapshotIndex = index
-        if head >= Self.deadSizesMin, head > sizes.count / 2 {
-            sizes.removeFirst(head)
+        if head >= Self.deadSumsMin, head > sums.count / 2 {
+            sums.removeFirst(head)
             head = 0
         }
         let live = configurationIndexes.firstIndex { $0 > index } ?? configurationIndexes.count
@@ -117,17 +117,14 @@ struct LogTrail: Sendable {
         lastIndex = index
         runs.removeAll(keepingCapacity: true)
         runs.append(Run(first: index, term: term))
-        sizes.removeAll(keepingCapacity: true)
+        sums = [0]
         head = 0
         configurationIndexes.removeAll(keepingCapacity: true)
     }
 
     /// The payload bytes of the entries `first ..< end`, which must be in the log.
     func bytes(from first: LogIndex, to end: LogIndex) -> Int {
-        guard first < end else { return 0 }
-        var total = 0
-        for place in place(of: first)..<place(of: end) { total += Int(sizes[place]) }
-        return total
+        first < end ? sums[place(of: end)] - sums[place(of: first)] : 0
     }
 
     /// Finds the longest batch of entries from `first` on whose payloads fit into `bytesMax`. It has at least one entry
@@ -135,15 +132,22 @@ struct LogTrail: Sendable {
     func batch(from first: LogIndex, bytesMax: Int) -> (end: LogIndex, bytes: Int) {
         guard first <= lastIndex else { return (first, 0) }
         let start = place(of: first)
-        var total = Int(sizes[start])
-        var place = start + 1
-        while place < sizes.count {
-            let grown = total + Int(sizes[place])
-            if grown > bytesMax { break }
-            total = grown
-            place += 1
+        var end = start + 1
+        while end + 1 < sums.count, sums[end + 1] - sums[start] <= bytesMax { end += 1 }
+        return (first.advanced(by: end - start), sums[end] - sums[start])
+    }
+
+    /// The last position after which the entries up to `last` have so many payload bytes; ``snapshotIndex`` if all of
+    /// them have fewer.
+    func lastIndex(followedBy bytes: Int, upTo last: LogIndex) -> LogIndex {
+        guard last > snapshotIndex else { return snapshotIndex }
+        let end = place(of: min(last, lastIndex).next)
+        var (low, high) = (head, end + 1)
+        while high - low > 1 {
+            let middle = (low + high) / 2
+            if sums[end] - sums[middle] >= bytes { low = middle } else { high = middle }
         }
-        return (first.advanced(by: place - start), total)
+        return snapshotIndex.advanced(by: low - head)
     }
 
     func hasConfiguration(after low: LogIndex, through high: LogIndex) -> Bool {
@@ -156,6 +160,7 @@ struct LogTrail: Sendable {
     /// applied the one before.
     var lastSupersededConfiguration: LogIndex? { configurationIndexes.dropLast().last }
 
+    /// Where `sums` has the sum of the entries before this one.
     private func place(of index: LogIndex) -> Int {
         precondition(
             index > snapshotIndex && index <= lastIndex.next,

@@ -103,6 +103,12 @@ extension RaftCore {
         return last
     }
 
+    /// The last position after which the entries up to `last` have so many payload bytes; the position before the log
+    /// if all of them have fewer.
+    package func lastIndex(followedBy bytes: Int, upTo last: LogIndex) -> LogIndex {
+        trail.lastIndex(followedBy: bytes, upTo: last)
+    }
+
     /// Sets the election timeout, for scenarios that control when an election happens.
     package mutating func overrideElectionTimeout(ticks: Int) { electionTimeout = ticks }
 }

@@ -56,8 +56,7 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
         package var lastIndex: LogIndex
         /// Whether the node has started with less than it may have promised.
         package var hasLoss: Bool
-        /// The number of bytes of an interrupted, never acknowledged write that were removed from the end of the log,
-        /// and their position.
+        /// The number of bytes of an interrupted write that were removed from the end of the log, and their position.
         package var tornTailBytes: Int
         package var tornTailSegment: UInt64
         package var tornTailOffset: Int

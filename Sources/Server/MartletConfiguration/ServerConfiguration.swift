@@ -38,9 +38,12 @@ package struct ServerConfiguration: Equatable, Sendable {
     package var engine = EngineChoice.lmdb
     static let snapshotCountDefault: UInt64 = 10_000
     package var snapshotCount = snapshotCountDefault
-    package var snapshotCatchUpEntries: UInt64 = 5_000
+    private static let catchUpEntriesDefault: UInt64 = 5_000
+    package var snapshotCatchUpEntries = catchUpEntriesDefault
     /// Whether one of these two is below its default.
-    package var asksForShortLog: Bool { snapshotCount < 10_000 || snapshotCatchUpEntries < 5_000 }
+    package var asksForShortLog: Bool {
+        snapshotCount < Self.snapshotCountDefault || snapshotCatchUpEntries < Self.catchUpEntriesDefault
+    }
     package var heartbeatIntervalMilliseconds = 100
     package var electionTimeoutMilliseconds = 1_000
     package var listenPeerURLs = [ServerURL(host: "localhost", port: 2380)]

@@ -45,7 +45,7 @@ enum ServerFlags {
                 + "50000."),
         flag(
             "snapshot-count", .member, .value("number", \.snapshotCount, FlagText.snapshotCount), default: "10000",
-            "How many entries of the log are kept, at least, for members that are behind."),
+            "The log is cut when this many entries can go. Large entries count once for each 8 KiB."),
         flag(
             "quota-backend-bytes", .member, .number("bytes", Int64.min...Int64.max, \.quotaBackendBytes), default: "0",
             "The size at which the alarm NOSPACE is raised, and writes are refused with \"database space exceeded\". "
@@ -371,6 +371,7 @@ enum ServerFlags {
             "snapshot-catchup-entries", .features, .number("number", 1...UInt64.max / 4, \.snapshotCatchUpEntries),
             default: "5000",
             "How many applied entries the log keeps when it is cut, for members that are a little behind. "
+                + "Large entries count once for each 8 KiB. "
                 + "Unless this or --snapshot-count is lowered, a leader also keeps what a member has missed "
                 + "in 30 election timeouts, up to 512 MiB."),
         flag(

@@ -123,6 +123,7 @@ struct ReplicaNode: Sendable {
         options.refusesQuorumLoss = configuration.strictReconfigCheck
         options.snapshotCount = configuration.snapshotCount
         options.catchUpEntries = configuration.snapshotCatchUpEntries
+        options.countedEntryBytes = 8 << 10
         options.followerEntriesMax = 100 * min(configuration.snapshotCatchUpEntries, 1 << 32)
         // An operator who has asked for a short log does not want it to grow for members that are away.
         if !configuration.asksForShortLog { options.absentTimeouts = 30 }

@@ -85,6 +85,7 @@ package struct Swarm: Sendable {
         cluster.segmentBytes = 8 << (10 + draw.below(4))
         cluster.node.snapshotCount = draw.oneIn(3) ? UInt64(1 + draw.below(10)) : UInt64(20 + draw.below(200))
         cluster.node.catchUpEntries = draw.oneIn(3) ? UInt64(draw.below(5)) : UInt64(5 + draw.below(100))
+        if cluster.node.catchUpEntries % 4 == 3 { cluster.node.countedEntryBytes = 32 }
         if cluster.node.catchUpEntries > 70 {
             (cluster.node.followerEntriesMax, cluster.node.absentTimeouts) = (400, 3)
         }

@@ -85,6 +85,10 @@ import Testing
         #expect(
             trail.bytes(from: first, to: first.advanced(by: end - offset)) == sizes[offset..<end].reduce(0, +))
         let limit = Int(random.next() % 120)
+        let followed = (0...end).last { sizes[$0..<end].reduce(0, +) >= limit } ?? 0
+        #expect(
+            trail.lastIndex(followedBy: limit, upTo: trail.snapshotIndex.advanced(by: end))
+                == trail.snapshotIndex.advanced(by: followed))
         let batch = trail.batch(from: first, bytesMax: limit)
         var expected = 1
         while offset + expected < sizes.count, sizes[offset...(offset + expected)].reduce(0, +) <= limit {

@@ -52,6 +52,9 @@ package struct NodeOptions: Sendable {
     /// The number of entries that stay in the log after a cut, although the state already contains them durably.
     /// Followers that are a little behind need them.
     package var catchUpEntries: UInt64 = 5_000
+    /// For these two numbers, larger entries count once for each time that they have this size. A start reads the whole
+    /// log, and thousands of large entries would take seconds.
+    package var countedEntryBytes: Int?
     /// A leader keeps up to this many for a follower that is receiving entries or a snapshot. Under heavy load, the
     /// entries above are those of a tenth of a second.
     package var followerEntriesMax: UInt64 = 0

@@ -727,13 +727,20 @@ final class ConsensusStage<Machine: NodeMachine>: Stage {
     /// little behind.
     private func cutLog() {
         let needless = options.cutsLogBeyondState ? applied : durable
-        guard needless.rawValue > options.catchUpEntries else { return }
         let floor = LogIndex(needless.rawValue - min(needless.rawValue, options.followerEntriesMax))
         let absence = (options.absentTimeouts * options.electionTicks, options.absentBytesMax)
         let target = min(
-            LogIndex(needless.rawValue - options.catchUpEntries), core.lastUnneeded(floor: floor, absence: absence))
-        guard target > cutUpTo, target.rawValue - cutUpTo.rawValue >= options.snapshotCount else { return }
+            position(options.catchUpEntries, before: needless), core.lastUnneeded(floor: floor, absence: absence))
+        guard target > cutUpTo, position(max(1, options.snapshotCount) - 1, before: target) > cutUpTo else { return }
         cutLog(upTo: target)
+    }
+
+    /// Goes back by so many entries, or by fewer if they are large (``NodeOptions/countedEntryBytes``).
+    private func position(_ entries: UInt64, before index: LogIndex) -> LogIndex {
+        let counted = LogIndex(index.rawValue - min(index.rawValue, entries))
+        guard let entryBytes = options.countedEntryBytes else { return counted }
+        let bytes = Int(min(entries, UInt64(Int.max / entryBytes))) * entryBytes
+        return max(counted, min(index, core.lastIndex(followedBy: bytes, upTo: index)))
     }
 
     private func leaveDamagedSegments(_ damage: String) {
