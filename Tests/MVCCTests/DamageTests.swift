@@ -90,6 +90,15 @@ import Testing
         }
     }
 
+    @Test(arguments: [Table.versions, .revisions])
+    func `a table that has lost its end is found at once, without a check`(table: Table) throws {
+        let engine = MemoryEngine(image: try member().engine.image)
+        try engine.commit([.delete(table, key: Array(try engine.snapshot().makeCursorAt(table, 6).key))])
+        #expect(throws: StateError.corrupt("versions and revisions end with different changes")) {
+            try State(store: LayeredStore(engine: engine))
+        }
+    }
+
     @Test func `a state is sound after compactions, whole and half done`() throws {
         var member = try Member()
         var source = CommandSource(seed: 77)
@@ -110,10 +119,15 @@ import Testing
 
     @Test func `a record that is not in its place stops the read, and no older one answers`() throws {
         let member = try member()
+        var opened = 0
         for bit in 0..<8 * RevisionRow.keyBytes {
-            let view = try Member(engine: #require(try moved(member, .versions, row: 5, bit: bit))).state.view
+            let engine = try #require(try moved(member, .versions, row: 5, bit: bit))
+            // A row that has moved to the end is found sooner.
+            guard let view = try? Member(engine: engine).state.view else { continue }
+            opened += 1
             for read in [query("a"), query("\0", to: "\0")] { #expect(throws: ReadError.self) { try view.range(read) } }
         }
+        #expect(opened > 30)
     }
 
     @Test func `commands and views never meet a row that is newer than what they see`() throws {

@@ -138,7 +138,7 @@ import Testing
 
     @Test func aMissingVersionStopsTheMember() throws {
         var member = try Member()
-        _ = try member.apply(.put(PutOperation(key: [97], value: [1])))
+        for key: UInt8 in [97, 98] { _ = try member.apply(.put(PutOperation(key: [key], value: [1]))) }
         try member.flushAll()
         let engine = MemoryEngine(image: member.engine.image)
         let snapshot = try engine.snapshot()

@@ -57,13 +57,13 @@ package struct State: Sendable {
             }
             row = StateRow()
         }
-        let revisions = view.makeCursor(.revisions)
-        if revisions.last() {
-            let newest = try unsafe RevisionRow.change(revisions.key)
-            guard newest.revision <= row.revision else {
-                throw .corrupt(
-                    "revisions: \(newest.revision.rawValue) is newer than the state's \(row.revision.rawValue)")
-            }
+        let newest = try Self.lastChange(in: .revisions, of: view)
+        if let newest, newest.revision > row.revision {
+            throw .corrupt("revisions: \(newest.revision.rawValue) is newer than the state's \(row.revision.rawValue)")
+        }
+        // An engine may keep the two tables in different files, and lose the newest of one.
+        guard try Self.lastChange(in: .versions, of: view) == newest else {
+            throw .corrupt("versions and revisions end with different changes")
         }
         index = try row.checkpoint.load(from: view, limits: limits)
         if needsCompaction { housekeeping.removal = Housekeeping.Removal(target: row.compactRevision, spans: nil) }
@@ -73,6 +73,12 @@ package struct State: Sendable {
         if let row = try MetaName.value(AlarmDirectory.rowName, view) { alarms = try AlarmDirectory(decoding: row) }
         authorization = try Authorization(view)
         mayHaveNotes = index.count(.from(KeyRange.notesPrefix), at: row.revision.rawValue) > 0
+    }
+
+    private static func lastChange(in table: Table, of view: LayeredView) throws(StateError) -> ChangeID? {
+        let rows = view.makeCursor(table)
+        defer { withExtendedLifetime(rows) {} }
+        return rows.last() ? try unsafe RevisionRow.change(rows.key) : nil
     }
 
     // MARK: Position
