@@ -302,6 +302,30 @@ class Shortage(Members):
                 self.write(members[0])
             self.doCleanups()
 
+    def test_rocksdb_does_not_abort_on_a_full_disk(self):
+        """It did when its own log, the file LOG, could not grow. So it must not try."""
+        (member,) = self.start_on_small_disks(1, extra=["--engine=rocksdb"])
+        (diary,) = member.data.rglob("LOG")
+        size = diary.stat().st_size
+        with http2.Connection(member.client_port) as connection:
+            # Into the log's second segment, which has its room already. Then the engine is the first to find none.
+            for _ in range(140):
+                self.assertEqual(put(connection, b"big", bytes(500_000)).status, 0)
+            time.sleep(1)
+            ballast = damage.fill(member.data)
+            while "a commit" not in member.log():
+                self.assertEqual(put(connection, b"big", bytes(500_000)).status, 0)
+        self.expected[b"big"] = bytes(500_000)
+        # RocksDB looks for room every five seconds, and writes its lines as often.
+        time.sleep(6)
+        ballast.unlink()
+        member.wait_ready()
+        self.write(member)
+        self.check(member)
+        member.stop()
+        self.assertNotIn("Assertion", member.log())
+        self.assertEqual(diary.stat().st_size, size)
+
     def test_low_memory_refuses_new_work_and_keeps_leases(self):
         class Limited(Member):
             def command(self):

@@ -68,7 +68,7 @@ class Upgrades(unittest.TestCase):
                     member.start()
                     self.assertEqual(answers(member), json.loads((member.directory / "answers.json").read_text()))
                     member.kill()
-                self.assertEqual(member.log().count("converted the state"), 1)
+                self.assertEqual(member.log().count("converted the state"), int(name < "format-5"))
 
 
 if __name__ == "__main__":

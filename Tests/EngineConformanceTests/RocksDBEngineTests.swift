@@ -130,9 +130,9 @@ struct RocksDBEngineTests {
             let left = try Self.copy(directory)
             try Self.change(left, manifest) { $0[random.below($0.count)] ^= 1 << UInt8(random.below(8)) }
             do {
-                // A length that leads beyond the end looks like a record that was not written whole.
-                let count = try Self.commits(in: RocksDBEngine(path: left.path))
-                #expect(count == 0 || count == 20)
+                // A length that leads beyond the end looks like a record that was not written whole. Then a column
+                // family lacks its newest table, which `State` notices.
+                #expect([0, 20].contains(try RocksDBEngine(path: left.path).snapshot().rows(.versions).count))
             } catch {
                 #expect(isCorrupt(error), "\(error)")
                 refused += 1
@@ -147,7 +147,7 @@ struct RocksDBEngineTests {
             let engine = try RocksDBEngine(path: directory.path)
             for number in 1...500 { try RocksDBEngineTests.commit(number, to: engine) }
             engine.close()
-            let table = try #require(try RocksDBEngineTests.names(directory, ".sst").first)
+            let table = try #require(try RocksDBEngineTests.names(directory, ".sst").last)
             try RocksDBEngineTests.change(directory, table) { $0[$0.count / 3] ^= 4 }
             let rows = try RocksDBEngine(path: directory.path).snapshot().rows(.versions)
             // Not reached.
@@ -158,7 +158,10 @@ struct RocksDBEngineTests {
     }
 
     @Test func `another format and another engine are refused by name`() throws {
-        for (mark, words) in [("rocksdb 2\n", "format 2"), ("granite 1\n", "rocksdb 1"), ("", "rocksdb 1")] {
+        for (mark, words) in [
+            ("rocksdb 3\n", "format 3"), ("rocksdb 1\n", "Column famil"), ("granite 1\n", "rocksdb 2"),
+            ("", "rocksdb 2"),
+        ] {
             let directory = TestDirectory()
             try RocksDBEngine(path: directory.path).close()
             try Self.change(directory, "martlet-engine") { $0 = Data(mark.utf8) }
@@ -167,7 +170,7 @@ struct RocksDBEngineTests {
                 Issue.record("opened in spite of \(mark)")
             } catch {
                 // A later format is no damage: nobody may set it aside.
-                #expect(isCorrupt(error) == (words != "format 2") && "\(error)".contains(words), "\(error)")
+                #expect(isCorrupt(error) == (words != "format 3") && "\(error)".contains(words), "\(error)")
             }
         }
     }
@@ -211,6 +214,39 @@ struct RocksDBEngineTests {
         snapshot = nil
         #expect(flag.isSet && !FileManager.default.fileExists(atPath: path))
         #expect(throws: EngineError.self) { try engine.snapshot() }
+    }
+
+    @Test func `deleted versions give their space back, though nothing more is written`() async throws {
+        let directory = TestDirectory()
+        var engine = try RocksDBEngine(path: directory.path)
+        var random = SplitMix(1)
+        try engine.commit((0..<5_000).map { .put(.versions, key: number($0), value: random.bytes(1_000)) })
+        engine.close()
+        engine = try RocksDBEngine(path: directory.path)
+        #expect(engine.size().inUse > 5_000_000)
+        try engine.commit((0..<4_500).map { .delete(.versions, key: number($0)) })
+        for _ in 0..<200 where engine.size().inUse > 1_000_000 { try await Task.sleep(for: .milliseconds(50)) }
+        #expect(engine.size().inUse <= 1_000_000)
+        #expect(try engine.snapshot().rows(.versions).count == 500)
+    }
+
+    /// Loading 30 GB once failed, because merging could not keep up.
+    @Test func `tables of new versions are never rewritten`() async throws {
+        let directory = TestDirectory()
+        var early: [String] = []
+        for round in 0..<12 {
+            let engine = try RocksDBEngine(path: directory.path)
+            for number in 1...20 { try Self.commit(20 * round + number, to: engine, valueBytes: 5_000) }
+            // Time for merges, which begin at four tables.
+            try await Task.sleep(for: .milliseconds(30))
+            engine.close()
+            guard round == 2 else { continue }
+            early = try Self.names(directory, ".sst").filter {
+                try Data(contentsOf: URL(fileURLWithPath: "\(directory.path)/\($0)")).count > 50_000
+            }
+        }
+        #expect(early.count == 3)
+        #expect(try Set(Self.names(directory, ".sst")).isSuperset(of: early))
     }
 
     @Test func `size follows what is written`() throws {

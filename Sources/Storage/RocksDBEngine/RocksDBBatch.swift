@@ -3,7 +3,7 @@ import StorageEngine
 
 /// Makes the keys under which RocksDB holds rows: the table's number, then the row's key.
 ///
-/// So all tables share one key space, and a commit is one batch and one record in the log.
+/// So tables can share a column family.
 enum RocksDBKey {
     static let prefixBytes = 1
 
@@ -26,19 +26,28 @@ enum RocksDBKey {
 /// Writes that are committed together.
 @safe final class RocksDBBatch {
     let handle: OpaquePointer
+    private let database: RocksDBDatabase
+    private(set) var deletedVersions = 0
 
-    init() { unsafe handle = rocksdb_writebatch_create() }
+    init(for database: RocksDBDatabase) {
+        self.database = database
+        unsafe handle = rocksdb_writebatch_create()
+    }
 
     deinit { unsafe rocksdb_writebatch_destroy(handle) }
 
     func put(_ table: Table, _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
         unsafe RocksDBKey.with(table, key) { key, count in
-            unsafe rocksdb_writebatch_put(
-                handle, key, count, value.baseAddress?.assumingMemoryBound(to: CChar.self) ?? key, value.count)
+            unsafe rocksdb_writebatch_put_cf(
+                handle, database.family(of: table), key, count,
+                value.baseAddress?.assumingMemoryBound(to: CChar.self) ?? key, value.count)
         }
     }
 
     func delete(_ table: Table, _ key: UnsafeRawBufferPointer) {
-        unsafe RocksDBKey.with(table, key) { key, count in unsafe rocksdb_writebatch_delete(handle, key, count) }
+        if table == .versions { deletedVersions += 1 }
+        unsafe RocksDBKey.with(table, key) { key, count in
+            unsafe rocksdb_writebatch_delete_cf(handle, database.family(of: table), key, count)
+        }
     }
 }

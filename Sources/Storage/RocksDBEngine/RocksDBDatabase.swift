@@ -9,6 +9,8 @@ import Synchronization
     private let directory: RocksDBDirectory
     private let settings: RocksDBSettings
     private let synced: OpaquePointer
+    /// The default column family, then that of the table `versions`. Format 1 has only the first.
+    private let families: [OpaquePointer]
     /// Called after the database was closed.
     private let removal = Mutex<(@Sendable () -> Void)?>(nil)
 
@@ -16,41 +18,53 @@ import Synchronization
         directory = RocksDBDirectory(path: path)
         self.path = path
         try directory.make()
-        let isMade = try directory.isMarked()
-        guard isMade || !directory.holdsEngine else {
+        let format = try directory.format()
+        guard format != nil || !directory.holdsEngine else {
             throw .corrupt("\(path) holds files of RocksDB and not \(RocksDBDirectory.markName): a part was removed")
         }
-        if !isMade { try directory.clear() }
-        settings = RocksDBSettings(options, isNew: !isMade)
-        var message: UnsafeMutablePointer<CChar>? = nil
-        let opened = unsafe rocksdb_open(settings.handle, path, &message)
-        if let text = unsafe RocksDBDatabase.take(message) { throw RocksDBFailure.error(text, path) }
-        guard let opened = unsafe opened else { throw .io("\(path): no database") }
-        unsafe handle = unsafe opened
-        unsafe RocksDBExit.opened(opened)
+        if format == nil { try directory.clear() }
+        settings = RocksDBSettings(options, isNew: format == nil)
+        unsafe (handle, families) = try unsafe Self.open(path, settings, familyCount: format == 1 ? 1 : 2)
+        unsafe RocksDBExit.opened(handle)
         unsafe synced = rocksdb_writeoptions_create()
         unsafe rocksdb_writeoptions_set_sync(synced, 1)
-        if !isMade {
-            do throws(EngineError) {
-                try directory.mark()
-            } catch {
-                unsafe rocksdb_writeoptions_destroy(synced)
-                unsafe RocksDBExit.willClose(handle)
-                unsafe rocksdb_close(handle)
-                throw error
-            }
+        // If this throws, `deinit` closes the database.
+        if format == nil { try directory.mark() }
+    }
+
+    private static func open(
+        _ path: String, _ settings: RocksDBSettings, familyCount: Int
+    ) throws(EngineError) -> (OpaquePointer, [OpaquePointer]) {
+        let names = unsafe (["default", "versions"] as [StaticString]).map {
+            unsafe Optional(UnsafeRawPointer($0.utf8Start).assumingMemoryBound(to: CChar.self))
+        }
+        var families = unsafe [OpaquePointer?](repeating: nil, count: familyCount)
+        var message: UnsafeMutablePointer<CChar>? = nil
+        let opened = unsafe rocksdb_open_column_families(
+            settings.handle, path, Int32(familyCount), names, [settings.handle, settings.versions], &families, &message)
+        if let text = unsafe take(message) { throw RocksDBFailure.error(text, path) }
+        guard let opened = unsafe opened else { throw .io("\(path): no database") }
+        return unsafe (opened, families.compactMap { unsafe $0 })
+    }
+
+    func family(of table: Table) -> OpaquePointer { unsafe families[table == .versions ? families.count - 1 : 0] }
+
+    /// Turns the rows in memory into tables. If that fails, nothing is lost, because the log has them.
+    func writeBuffers(waits: Bool) {
+        let options = unsafe rocksdb_flushoptions_create()
+        defer { unsafe rocksdb_flushoptions_destroy(options) }
+        unsafe rocksdb_flushoptions_set_wait(options, waits ? 1 : 0)
+        for place in unsafe families.indices {
+            var message: UnsafeMutablePointer<CChar>? = nil
+            unsafe rocksdb_flush_cf(handle, options, families[place], &message)
+            _ = unsafe RocksDBDatabase.take(message)
         }
     }
 
     deinit {
-        // Write the rows in memory to a table, so that the next start need not read the log. If this fails, nothing is
-        // lost, because the log has them.
-        let options = unsafe rocksdb_flushoptions_create()
-        unsafe rocksdb_flushoptions_set_wait(options, 1)
-        var message: UnsafeMutablePointer<CChar>? = nil
-        if removal.withLock({ $0 == nil }) { unsafe rocksdb_flush(handle, options, &message) }
-        _ = unsafe RocksDBDatabase.take(message)
-        unsafe rocksdb_flushoptions_destroy(options)
+        // Then the next start need not read the log.
+        if removal.withLock({ $0 == nil }) { writeBuffers(waits: true) }
+        for place in unsafe families.indices { unsafe rocksdb_column_family_handle_destroy(families[place]) }
         unsafe rocksdb_writeoptions_destroy(synced)
         unsafe RocksDBExit.willClose(handle)
         unsafe rocksdb_cancel_all_background_work(handle, 1)
@@ -81,9 +95,15 @@ import Synchronization
         return (max(inUse, property("rocksdb.total-sst-files-size") + directory.logBytes), inUse)
     }
 
-    private func property(_ name: String) -> Int {
+    /// An estimate.
+    var versionCount: Int { unsafe property("rocksdb.estimate-num-keys", of: family(of: .versions)) }
+
+    /// The sum over all column families.
+    private func property(_ name: String) -> Int { unsafe families.reduce(0) { unsafe $0 + property(name, of: $1) } }
+
+    private func property(_ name: String, of family: OpaquePointer) -> Int {
         var value: UInt64 = 0
-        let code = unsafe rocksdb_property_int(handle, name, &value)
+        let code = unsafe rocksdb_property_int_cf(handle, family, name, &value)
         return code == 0 ? Int(clamping: value) : 0
     }
 

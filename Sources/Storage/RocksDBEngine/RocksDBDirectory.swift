@@ -12,7 +12,7 @@ import StorageEngine
 /// without it has never held data.
 struct RocksDBDirectory {
     static let markName = "martlet-engine"
-    static let formatVersion = 1
+    static let formatVersion = 2
     private static let markText = "rocksdb \(formatVersion)\n"
 
     let path: String
@@ -25,15 +25,14 @@ struct RocksDBDirectory {
         return names.contains { $0.hasSuffix(".sst") || ($0.hasSuffix(".log") && bytes(of: $0) > 0) }
     }
 
-    /// Whether an engine was completely created here.
-    func isMarked() throws(EngineError) -> Bool {
-        guard exists(markPath) else { return false }
-        let text = try readMark()
-        if text == Self.markText { return true }
-        let words = text.split(whereSeparator: { $0 == " " || $0 == "\n" })
-        guard words.count == 2, words[0] == "rocksdb", let version = Int(words[1]) else {
+    /// The format of the engine; nil if none was completely created here.
+    func format() throws(EngineError) -> Int? {
+        guard exists(markPath) else { return nil }
+        let words = try readMark().split(whereSeparator: { $0 == " " || $0 == "\n" })
+        guard words.count == 2, words[0] == "rocksdb", let version = Int(words[1]), version > 0 else {
             throw .corrupt("\(path): its file \(Self.markName) does not say \"rocksdb \(Self.formatVersion)\"")
         }
+        if version <= Self.formatVersion { return version }
         throw .unusable(
             "\(path) is in format \(version) of the engine rocksdb, and this version knows \(Self.formatVersion)")
     }

@@ -12,7 +12,7 @@ package final class RocksDBEngine: StorageEngine {
         /// The size of the cache for uncompressed blocks and the tables' indexes. It is the memory that RocksDB uses
         /// for reading.
         package var blockCacheBytes = 32 << 20
-        /// How much is collected in memory before it is written to a table. There may be two such buffers, and opening
+        /// How much is collected in memory before it is written to tables. There may be two such buffers, and opening
         /// the engine reads as much of the log.
         package var writeBufferBytes = 32 << 20
         /// How many tables are kept open.
@@ -25,8 +25,9 @@ package final class RocksDBEngine: StorageEngine {
 
     /// Nil after `close()`.
     private let database: Mutex<RocksDBDatabase?>
-    /// Commits come from one thread at a time. This lock guarantees it.
-    private let commits = Mutex<Void>(())
+    /// The versions that were deleted since the buffers were last written for their sake. Its lock also guarantees that
+    /// commits come from one thread at a time.
+    private let deletedVersions = Mutex(0)
 
     /// Whether the directory has an engine, intact or damaged. An incomplete one, whose creation was interrupted, does
     /// not count.
@@ -45,7 +46,8 @@ package final class RocksDBEngine: StorageEngine {
     package func snapshot() throws(EngineError) -> any EngineSnapshot { RocksDBSnapshot(try open()) }
 
     package func commit(_ batch: [Mutation]) throws(EngineError) {
-        let writes = RocksDBBatch()
+        let database = try open()
+        let writes = RocksDBBatch(for: database)
         for mutation in batch {
             switch mutation {
             case .put(let table, let key, let value):
@@ -55,11 +57,12 @@ package final class RocksDBEngine: StorageEngine {
             case .delete(let table, let key): unsafe key.withUnsafeBytes { unsafe writes.delete(table, $0) }
             }
         }
-        try write(writes)
+        try write(writes, to: database)
     }
 
     package func commit(_ overlay: TreeSet) throws(EngineError) {
-        let writes = RocksDBBatch()
+        let database = try open()
+        let writes = RocksDBBatch(for: database)
         unsafe overlay.forEachRow { table, key, value in
             if let value = unsafe value {
                 unsafe writes.put(table, key, value)
@@ -67,13 +70,19 @@ package final class RocksDBEngine: StorageEngine {
                 unsafe writes.delete(table, key)
             }
         }
-        try write(writes)
+        try write(writes, to: database)
     }
 
-    private func write(_ writes: RocksDBBatch) throws(EngineError) {
-        let database = try open()
-        let result: Result<Void, EngineError> = commits.withLock { _ in
-            Result { () throws(EngineError) in try database.write(writes) }
+    private func write(_ writes: RocksDBBatch, to database: RocksDBDatabase) throws(EngineError) {
+        let result: Result<Void, EngineError> = deletedVersions.withLock { deleted in
+            Result { () throws(EngineError) in
+                try database.write(writes)
+                deleted += writes.deletedVersions
+                // Deletions are small, and may not fill the buffer for hours. They free nothing while they are there.
+                guard deleted >= RocksDBSettings.deletionsMin, deleted >= database.versionCount / 16 else { return }
+                database.writeBuffers(waits: false)
+                deleted = 0
+            }
         }
         try result.get()
     }
@@ -81,6 +90,8 @@ package final class RocksDBEngine: StorageEngine {
     package func size() -> (total: Int, inUse: Int) {
         database.withLock { $0 }?.size() ?? (0, 0)
     }
+
+    package var compresses: Bool { true }
 
     /// Snapshots that are still in use keep the database open.
     package func close() {

@@ -10,6 +10,8 @@ enum RocksDBFailure {
         if message.contains("No such file or directory") || message.contains("does not exist") {
             return .corrupt(text)
         }
+        // The list of tables lacks a column family, or has one that the marker's format does not.
+        if message.contains("Column famil") { return .corrupt(text) }
         if message.contains("No space left on device") || message.contains("Disk quota exceeded")
             || message.contains("File too large") || message.contains("Space limit reached")
         {

@@ -47,7 +47,7 @@ import StorageEngine
         defer { withExtendedLifetime(self) {} }
         var message: UnsafeMutablePointer<CChar>? = nil
         let pinned = unsafe RocksDBKey.with(table, key) { key, count in
-            unsafe rocksdb_get_pinned(database.handle, reading, key, count, &message)
+            unsafe rocksdb_get_pinned_cf(database.handle, reading, database.family(of: table), key, count, &message)
         }
         if let text = unsafe RocksDBDatabase.take(message) { RocksDBFailure.stop(database.path, text) }
         guard let pinned = unsafe pinned else { return try body(nil) }
@@ -58,7 +58,8 @@ import StorageEngine
     }
 
     func makeCursor(_ table: Table) -> any EngineCursor {
-        let iterator = unsafe rocksdb_create_iterator(database.handle, walking[Int(table.rawValue)].options)!
+        let iterator = unsafe rocksdb_create_iterator_cf(
+            database.handle, walking[Int(table.rawValue)].options, database.family(of: table))!
         return unsafe RocksDBCursor(self, table, iterator)
     }
 }

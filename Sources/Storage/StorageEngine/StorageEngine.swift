@@ -46,6 +46,8 @@ package protocol StorageEngine: AnyObject, Sendable {
     func commit(_ overlay: TreeSet) throws(EngineError)
     /// The size of the engine on disk or in memory, and the part of it that has live data.
     func size() -> (total: Int, inUse: Int)
+    /// Whether the rows may be several times larger than ``size()`` says. The default is false.
+    var compresses: Bool { get }
     /// Closes the engine. Snapshots that are still in use remain readable.
     func close()
     /// Closes an engine whose files are no longer needed.
@@ -89,6 +91,8 @@ package protocol EngineCursor: AnyObject {
 }
 
 extension StorageEngine {
+    package var compresses: Bool { false }
+
     package func close(thenRemove remove: @escaping @Sendable () -> Void) {
         close()
         remove()

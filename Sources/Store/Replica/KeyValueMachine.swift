@@ -14,7 +14,7 @@ package final class KeyValueMachine: NodeMachine {
 
     /// If a state is not larger than this, all its rows are verified when it is opened. That takes a quarter of a
     /// second (decision 0011).
-    private static let checkedBytesMax = 256 << 20
+    private static func checkedBytesMax(_ engine: any StorageEngine) -> Int { engine.compresses ? 16 << 20 : 256 << 20 }
 
     private let engines: any EngineProvider
     private var engine: any StorageEngine
@@ -81,7 +81,7 @@ package final class KeyValueMachine: NodeMachine {
             engine.close()
             return nil
         }
-        if isSuspect || engine.size().total <= Self.checkedBytesMax { try state.check() }
+        if isSuspect || engine.size().total <= Self.checkedBytesMax(engine) { try state.check() }
         var scrub = StateScrub()
         while isSuspect, try scrub.step(in: state.view) {}
         members = directory.members
