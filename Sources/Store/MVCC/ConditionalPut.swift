@@ -20,9 +20,10 @@
     package func encoded(prefixBytes: Int, spareBytes: Int = 0) -> [UInt8] {
         // At most twenty single bytes, two numbers, and four lengths.
         let bytesMax = unsafe prefixBytes + 20 + 2 * 10 + 4 * 5 + 3 * key.count + value.count
-        var record = [UInt8](repeating: 0, count: bytesMax + spareBytes)
-        let count = unsafe record.withUnsafeMutableBytes { memory in
-            var place = unsafe memory.baseAddress! + prefixBytes
+        return unsafe [UInt8](unsafeUninitializedCapacity: bytesMax + spareBytes) { memory, count in
+            let start = UnsafeMutableRawPointer(memory.baseAddress!)
+            unsafe start.initializeMemory(as: UInt8.self, repeating: 0, count: prefixBytes)
+            var place = unsafe start + prefixBytes
             func write(_ number: some BinaryInteger) {
                 unsafe place = unsafe storeVarint(UInt64(truncatingIfNeeded: number), at: place)
             }
@@ -55,9 +56,7 @@
                 write(CommandCodec.singleKey)
                 unsafe write(bytes: key)
             }
-            return unsafe place - memory.baseAddress!
+            count = unsafe place - start
         }
-        record.removeLast(record.count - count)
-        return record
     }
 }

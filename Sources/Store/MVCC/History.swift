@@ -82,6 +82,7 @@ private struct PreviousVersions {
 
     private var lastNumber = 0
     private var streak = 0
+    private var lookahead = KeyIndex.Lookahead()
     /// The next changes that have replaced a version, and these versions. Both are in reverse order.
     private var changes: [ChangeID] = []
     private var versions: [IndexedVersion] = []
@@ -93,23 +94,23 @@ private struct PreviousVersions {
         (streak, lastNumber) = (number == lastNumber + 1 ? streak + 1 : 1, number)
         if changes.isEmpty, streak >= Self.streakMin {
             var rows = RevisionCursor(view.layers, from: row.change.id)
-            for _ in 0..<PreviousPairs.aheadMax {
-                guard let next = try rows.next() else { break }
-                guard let version = Self.search(next, reader) else { continue }
-                changes.insert(next.change.id, at: 0)
-                versions.insert(version, at: 0)
+            var coming: [ChangeID] = []
+            while coming.count < PreviousPairs.aheadMax, let next = try rows.next() {
+                coming.append(next.change.id)
+                unsafe lookahead.add(next.key)
+            }
+            let found = lookahead.versions(at: coming.map { $0.revision.rawValue - 1 }, in: reader.index)
+            for case (let change, let version?) in zip(coming, found).reversed() {
+                changes.append(change)
+                versions.append(version)
             }
             reader.findRecords(of: &versions)
         }
         while let next = changes.last, next <= row.change.id {
-            let version = versions.removeLast()
+            let version = versions.popPrefetching()
             if changes.removeLast() == row.change.id { return version }
         }
-        return Self.search(row, reader)
-    }
-
-    private static func search(_ row: RevisionRow, _ reader: VersionReader) -> IndexedVersion? {
-        unsafe reader.index.version(of: row.key, at: row.change.revision - 1)
+        return unsafe reader.index.version(of: row.key, at: row.change.revision - 1)
     }
 }
 
@@ -156,7 +157,7 @@ package struct PreviousPairs {
                 }
                 reader.findRecords(of: &ahead)
             }
-            body(pair, try unsafe reader.pair(pair.key, ahead.popLast() ?? IndexedVersion(change: replaced)))
+            body(pair, try unsafe reader.pair(pair.key, ahead.popPrefetching() ?? IndexedVersion(change: replaced)))
         }
     }
 }

@@ -101,8 +101,11 @@ struct VersionReader {
                 }
                 findRecords(of: &versions)
                 values -= versions.count
-                for (place, version) in zip(places, versions) {
-                    guard try unsafe body(page.keys.key(place, in: &scratch), version) else { return false }
+                let distance = [IndexedVersion].prefetchDistance
+                for number in 0..<distance { versions.prefetchRecord(number) }
+                for (number, place) in places.enumerated() {
+                    versions.prefetchRecord(number + distance)
+                    guard try unsafe body(page.keys.key(place, in: &scratch), versions[number]) else { return false }
                 }
             }
             return true

@@ -136,28 +136,23 @@ struct CheckpointWriter {
         var keyCount = 0
         var previous = ByteScratch()
         unsafe previousKey.withUnsafeBytes { unsafe previous.assign($0) }
-        var scratch = ByteScratch()
         let (revision, compaction) = (checkpoint.revision, compaction)
         var next: (key: [UInt8], changes: Int)?
-        isComplete = try index.forEachPage(in: .from(place.key)) { page, positions in
-            for position in positions {
-                let key = unsafe page.keys.key(position, in: &scratch)
-                let history = page.history(position, upTo: revision, compactedAt: compaction)
-                keyCount += 1
-                while written < history.count, keyCount <= Self.pieceKeysMax {
-                    let part = history.dropFirst(written).prefix(Self.entryChangesMax)
-                    unsafe Self.encode(
-                        key, after: previous.bytes, page.attributes[position], part, page.changes, &piece)
-                    if piece.count > pieceBytes, end > SealedRow.checksumBytes { break }
-                    (end, written) = (piece.count, written + part.count)
-                    unsafe previous.assign(key)
-                }
-                if written < history.count || keyCount > Self.pieceKeysMax {
-                    next = (unsafe Array(key), written)
-                    return false
-                }
-                written = 0
+        isComplete = try unsafe index.forEachKey(in: .from(place.key)) { key, page, position in
+            let history = page.history(position, upTo: revision, compactedAt: compaction)
+            keyCount += 1
+            while written < history.count, keyCount <= Self.pieceKeysMax {
+                let part = history.dropFirst(written).prefix(Self.entryChangesMax)
+                unsafe Self.encode(key, after: previous.bytes, page.attributes[position], part, page.changes, &piece)
+                if piece.count > pieceBytes, end > SealedRow.checksumBytes { break }
+                (end, written) = (piece.count, written + part.count)
+                unsafe previous.assign(key)
             }
+            if written < history.count || keyCount > Self.pieceKeysMax {
+                next = (unsafe Array(key), written)
+                return false
+            }
+            written = 0
             return true
         }
         if let next { place = next }

@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// One change of a key, in twelve bytes: the index has one for each row of the history.
 struct IndexedChange: Hashable, Sendable {
     private static let deletionBit: UInt32 = 1 << 31
@@ -26,6 +28,24 @@ struct IndexedVersion: Sendable {
     nonisolated(unsafe) var record: UnsafeRawBufferPointer?
 }
 
+extension [IndexedVersion] {
+    /// How many records ahead a reader loads. So it waits for the memory while it works on earlier ones.
+    static let prefetchDistance = 4
+
+    /// Starts loading the record at this position, if there is one.
+    @inline(__always)
+    func prefetchRecord(_ place: Int) {
+        guard indices.contains(place), let record = self[place].record else { return }
+        prefetchMemory(at: UInt(bitPattern: record.baseAddress), bytes: Swift.min(record.count, 1_024))
+    }
+
+    /// Takes the next version from a list in reverse order.
+    mutating func popPrefetching() -> IndexedVersion? {
+        prefetchRecord(count - 1 - Self.prefetchDistance)
+        return popLast()
+    }
+}
+
 /// Some neighbouring keys with all their changes: the content of a leaf of the ``KeyIndex``.
 struct IndexPage: Sendable {
     private(set) var keys = SortedKeys()
@@ -34,7 +54,7 @@ struct IndexPage: Sendable {
     /// The changes of the first key, oldest first; then those of the second key, and so on.
     private(set) var changes: [IndexedChange] = []
     /// For each key, where its changes end.
-    private var ends: [UInt32] = []
+    private(set) var ends: [UInt32] = []
 
     var count: Int { ends.count }
 
@@ -112,9 +132,11 @@ struct IndexPage: Sendable {
         let (place, isKnown) = unsafe keys.search(key)
         var wasLive = false
         if isKnown {
-            attributes[place] = new
             let newest = changes[Int(ends[place]) - 1]
-            if newest == change { return 0 }
+            if newest == change {
+                attributes[place] = new
+                return 0
+            }
             precondition(newest.id < change.id, "a key's changes are added out of order")
             wasLive = newest.isPut
         } else {
@@ -122,24 +144,15 @@ struct IndexPage: Sendable {
             attributes.insertTightly(new, at: place)
             ends.insertTightly(place == 0 ? 0 : ends[place - 1], at: place)
         }
-        changes.insertTightly(change, at: Int(ends[place]))
-        ends.add(1, from: place)
+        add(at: place, change, new)
         return (change.isPut ? 1 : 0) - (wasLive ? 1 : 0)
     }
 
-    /// Adds a put of a live key whose position is known.
-    mutating func add(at place: Int, _ put: IndexedChange, _ new: KeyAttributes) {
+    /// Adds the newest change of the key at this position.
+    mutating func add(at place: Int, _ change: IndexedChange, _ new: KeyAttributes) {
         attributes[place] = new
-        changes.insertTightly(put, at: Int(ends[place]))
+        changes.insertTightly(change, at: Int(ends[place]))
         ends.add(1, from: place)
-    }
-
-    /// Adds a key that is greater than all others.
-    mutating func append(_ key: UnsafeRawBufferPointer, _ history: ArraySlice<IndexedChange>, _ newest: KeyAttributes) {
-        unsafe keys.insert(key, at: count)
-        attributes.append(newest)
-        changes.append(contentsOf: history)
-        ends.append(UInt32(changes.count))
     }
 
     /// Some of the keys, at least one, without spare memory.

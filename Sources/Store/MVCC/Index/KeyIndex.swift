@@ -116,7 +116,7 @@ struct KeyIndex: Sendable {
         }
     }
 
-    /// The leaves of the keys that will be put next.
+    /// Searches for the keys that will be needed next.
     ///
     /// In a large index, a search waits for the memory five times in a row. Here many keys go down the tree side by
     /// side, so their waits overlap.
@@ -133,7 +133,27 @@ struct KeyIndex: Sendable {
         }
 
         mutating func search(in index: KeyIndex) {
-            keyPlaces.reverse()
+            leaves = unsafe descend(in: index) { _, page, key in unsafe page.prefetch(key) }.reversed()
+            root = leaves.isEmpty ? nil : index.root
+        }
+
+        /// For each key, the version that it has at its own revision.
+        mutating func versions(at revisions: [Int64], in index: KeyIndex) -> [IndexedVersion?] {
+            var versions: [IndexedVersion?] = []
+            versions.reserveCapacity(revisions.count)
+            _ = unsafe descend(in: index) { lane, page, key in
+                let (place, isKnown) = unsafe page.keys.search(key)
+                versions.append(isKnown ? page.version(place, at: revisions[lane]) : nil)
+            }
+            return versions
+        }
+
+        /// Calls `body` with each key's page, under its lock, and forgets the keys.
+        /// - Returns: their leaves.
+        @inline(__always)
+        private mutating func descend(
+            in index: KeyIndex, _ body: (_ lane: Int, IndexPage, _ key: UnsafeRawBufferPointer) -> Void
+        ) -> [IndexNode] {
             var nodes = [IndexNode](repeating: index.root, count: keyPlaces.count)
             var places = [Int](repeating: 0, count: nodes.count)
             unsafe keyBytes.withUnsafeBytes { [keyPlaces] bytes in
@@ -149,11 +169,11 @@ struct KeyIndex: Sendable {
                         nodes[lane].prefetch()
                     }
                 }
-                for lane in nodes.indices { nodes[lane].content.withLock { unsafe $0.page.prefetch(key(lane)) } }
+                for lane in nodes.indices { nodes[lane].content.withLock { unsafe body(lane, $0.page, key(lane)) } }
             }
-            (leaves, root) = (nodes, nodes.isEmpty ? nil : index.root)
             keyBytes.removeAll(keepingCapacity: keyBytes.count < 64 << 10)
             keyPlaces.removeAll(keepingCapacity: true)
+            return nodes
         }
 
         /// The same as the index would answer. A key that is not the expected one costs a search of its own.
@@ -293,26 +313,38 @@ struct KeyIndex: Sendable {
     struct Builder {
         private let limits: IndexLimits
         fileprivate var leaves: [IndexNode.Branch] = []
-        private var page = IndexPage()
+        // The parts of the next page. Each page gets copies without spare memory.
+        private var keys = SortedKeys.Builder()
+        private var attributes: [KeyAttributes] = []
+        private var changes: [IndexedChange] = []
+        private var ends: [UInt32] = []
 
         init(limits: IndexLimits) { self.limits = limits }
 
         mutating func append(
-            _ key: UnsafeRawBufferPointer, _ history: ArraySlice<IndexedChange>, _ attributes: KeyAttributes
+            _ key: UnsafeRawBufferPointer, _ history: ArraySlice<IndexedChange>, _ newest: KeyAttributes
         ) {
             // Leave room for changes, or the next put to each page would split it.
-            if page.count == limits.pageKeys || page.changes.count + history.count > limits.pageChanges * 3 / 4
-                || page.keys.byteCount + key.count > limits.pageKeyBytes
+            if ends.count == limits.pageKeys || changes.count + history.count > limits.pageChanges * 3 / 4
+                || keys.byteCount + key.count > limits.pageKeyBytes
             {
                 closePage()
             }
-            unsafe page.append(key, history, attributes)
+            unsafe keys.append(key)
+            attributes.append(newest)
+            changes.append(contentsOf: history)
+            ends.append(UInt32(changes.count))
         }
 
         fileprivate mutating func closePage() {
-            guard page.count > 0 else { return }
-            leaves.append(Branch(start: page.keys[0], node: IndexNode(page.part(0..<page.count))))
-            page = IndexPage()
+            guard !ends.isEmpty else { return }
+            let page = IndexPage(
+                keys: keys.take(), attributes: attributes.map { $0 }, changes: changes.map { $0 }, ends: ends.map { $0 }
+            )
+            leaves.append(Branch(start: page.keys[0], node: IndexNode(page)))
+            attributes.removeAll(keepingCapacity: true)
+            changes.removeAll(keepingCapacity: true)
+            ends.removeAll(keepingCapacity: true)
         }
 
         mutating func finish() -> KeyIndex {

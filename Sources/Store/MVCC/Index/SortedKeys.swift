@@ -132,6 +132,44 @@ struct SortedKeys: Sendable {
         }
         return part
     }
+
+    /// Collects keys that come in order. Their prefix is known only at the end.
+    struct Builder {
+        private var bytes: [UInt8] = []
+        private var places: [Range<Int>] = []
+        private var prefixCount = 0
+
+        /// What the keys will take, with their prefix stored once.
+        var byteCount: Int { bytes.count - max(0, places.count - 1) * prefixCount }
+
+        mutating func append(_ key: UnsafeRawBufferPointer) {
+            prefixCount = unsafe bytes.withUnsafeBytes { [places, prefixCount] bytes in
+                places.isEmpty
+                    ? key.count : unsafe sharedPrefixCount(UnsafeRawBufferPointer(rebasing: bytes[..<prefixCount]), key)
+            }
+            places.append(bytes.count..<bytes.count + key.count)
+            unsafe bytes.append(contentsOf: key)
+        }
+
+        /// The keys so far, at least one, without spare memory. The builder begins anew.
+        mutating func take() -> SortedKeys {
+            var keys = SortedKeys()
+            keys.prefixCount = prefixCount
+            keys.bytes.reserveCapacity(byteCount)
+            keys.rests.reserveCapacity(places.count)
+            keys.bytes.append(contentsOf: bytes[..<prefixCount])
+            unsafe bytes.withUnsafeBytes { [places, prefixCount] bytes in
+                for place in places {
+                    let rest = unsafe UnsafeRawBufferPointer(rebasing: bytes[place.dropFirst(prefixCount)])
+                    unsafe keys.bytes.append(contentsOf: rest)
+                    keys.rests.append(Rest(head: unsafe head(rest), end: UInt32(keys.bytes.count)))
+                }
+            }
+            bytes.removeAll(keepingCapacity: true)
+            places.removeAll(keepingCapacity: true)
+            return keys
+        }
+    }
 }
 
 extension Array {
