@@ -24,7 +24,7 @@ import Testing
         var random = RandomSource(seed: 11)
         let bytes = (0..<4096).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         bytes.withUnsafeBytes { all in
-            for length in Array(0...80) + [255, 256, 257, 1000, 4000] {
+            for length in Array(0...500) + [1000, 4000] {
                 for start in 0..<9 {
                     let seed = UInt32(truncatingIfNeeded: random.next())
                     let base = all.baseAddress! + start

@@ -37,7 +37,7 @@ extension DecodingError: CustomStringConvertible {
     @inlinable public var remaining: Int { unsafe base.count - offset }
     @inlinable public var isAtEnd: Bool { remaining == 0 }
 
-    @inlinable public mutating func readByte() throws(DecodingError) -> UInt8 {
+    @inlinable @inline(__always) public mutating func readByte() throws(DecodingError) -> UInt8 {
         guard remaining >= 1 else { throw .truncated(needed: 1, available: 0) }
         defer { position += 1 }
         return unsafe base[offset]
@@ -61,7 +61,12 @@ extension DecodingError: CustomStringConvertible {
         return unsafe UInt64(bigEndian: base.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
 
-    @inlinable public mutating func readVarint() throws(DecodingError) -> UInt64 {
+    @inlinable @inline(__always) public mutating func readVarint() throws(DecodingError) -> UInt64 {
+        guard remaining >= 1, unsafe base[offset] < 0x80 else { return try readLongVarint() }
+        return UInt64(try readByte())
+    }
+
+    @usableFromInline mutating func readLongVarint() throws(DecodingError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
         while true {
@@ -77,7 +82,9 @@ extension DecodingError: CustomStringConvertible {
     }
 
     /// The next `count` bytes, without a copy.
-    @inlinable public mutating func readBytes(_ count: Int) throws(DecodingError) -> UnsafeRawBufferPointer {
+    @inlinable @inline(__always) public mutating func readBytes(_ count: Int) throws(DecodingError)
+        -> UnsafeRawBufferPointer
+    {
         guard count >= 0, remaining >= count else { throw .truncated(needed: count, available: remaining) }
         defer { position += count }
         return unsafe UnsafeRawBufferPointer(rebasing: base[offset..<offset + count])

@@ -39,7 +39,7 @@ public struct WireWriter: WireOutput {
         self.memory = memory
     }
 
-    @inlinable public mutating func append(byte: UInt8) {
+    @inlinable @inline(__always) public mutating func append(byte: UInt8) {
         precondition(position < memory.count, "a message is longer than it said")
         memory[position] = byte
         position += 1
@@ -96,12 +96,12 @@ extension WireEncodable {
 
 /// The size of a field in bytes, including its tag.
 public enum WireSize {
-    @inlinable public static func tag(_ field: Int) -> Int { varintLength(UInt64(field) << 3) }
+    @inlinable @inline(__always) public static func tag(_ field: Int) -> Int { varintLength(UInt64(field) << 3) }
 
-    @inlinable public static func uint64(_ field: Int, _ value: UInt64) -> Int {
+    @inlinable @inline(__always) public static func uint64(_ field: Int, _ value: UInt64) -> Int {
         value == 0 ? 0 : tag(field) + varintLength(value)
     }
-    @inlinable public static func int64(_ field: Int, _ value: Int64) -> Int {
+    @inlinable @inline(__always) public static func int64(_ field: Int, _ value: Int64) -> Int {
         uint64(field, UInt64(bitPattern: value))
     }
     /// The size of a field in a oneof, which is written even if it is zero.
@@ -111,7 +111,7 @@ public enum WireSize {
     @inlinable public static func enumeration(_ field: Int, _ value: Int32) -> Int { int64(field, Int64(value)) }
     @inlinable public static func bool(_ field: Int, _ value: Bool) -> Int { value ? tag(field) + 1 : 0 }
     /// The size of a length-delimited field with `count` bytes, which is written even if it is empty.
-    @inlinable public static func delimited(_ field: Int, _ count: Int) -> Int {
+    @inlinable @inline(__always) public static func delimited(_ field: Int, _ count: Int) -> Int {
         tag(field) + varintLength(UInt64(count)) + count
     }
     @inlinable public static func bytes(_ field: Int, _ value: some WireBytes) -> Int {
@@ -142,17 +142,17 @@ extension WireOutput {
         append(byte: UInt8(truncatingIfNeeded: rest))
     }
 
-    @inlinable public mutating func tag(_ field: Int, _ type: WireType) {
+    @inlinable @inline(__always) public mutating func tag(_ field: Int, _ type: WireType) {
         varint(UInt64(field) << 3 | UInt64(type.rawValue))
     }
 
-    @inlinable public mutating func uint64(_ field: Int, _ value: UInt64) {
+    @inlinable @inline(__always) public mutating func uint64(_ field: Int, _ value: UInt64) {
         guard value != 0 else { return }
         tag(field, .varint)
         varint(value)
     }
 
-    @inlinable public mutating func int64(_ field: Int, _ value: Int64) {
+    @inlinable @inline(__always) public mutating func int64(_ field: Int, _ value: Int64) {
         uint64(field, UInt64(bitPattern: value))
     }
 
@@ -170,7 +170,7 @@ extension WireOutput {
     }
 
     /// Writes the tag and the length of a length-delimited field. The caller must write its `count` bytes.
-    @inlinable public mutating func delimited(_ field: Int, _ count: Int) {
+    @inlinable @inline(__always) public mutating func delimited(_ field: Int, _ count: Int) {
         tag(field, .lengthDelimited)
         varint(UInt64(count))
     }
