@@ -1,5 +1,6 @@
 internal import CCrypto
 internal import Glibc
+internal import Synchronization
 
 /// Judges the certificates that the other end shows.
 @safe package final class CertificateVerifier: @unchecked Sendable {  // libcrypto's store has a lock
@@ -11,17 +12,16 @@ internal import Glibc
 
     private let store: OpaquePointer
     private let revoked: [RevocationList]
+    /// Reading the system's authorities takes 30 ms, and most members never need them.
+    private let lacksSystemAuthorities: Mutex<Bool>
 
     /// - Parameter authorities: who vouches for others; nil: those that the system trusts.
     package init(authorities: [Certificate]?, revoked: [RevocationList] = []) {
         guard let store = unsafe X509_STORE_new() else { fatalError("out of memory") }
         unsafe self.store = store
         self.revoked = revoked
-        if let authorities {
-            for authority in authorities { _ = unsafe X509_STORE_add_cert(store, authority.x509) }
-        } else {
-            _ = unsafe X509_STORE_set_default_paths(store)
-        }
+        lacksSystemAuthorities = Mutex(authorities == nil)
+        for authority in authorities ?? [] { _ = unsafe X509_STORE_add_cert(store, authority.x509) }
         ERR_clear_error()
     }
 
@@ -31,6 +31,12 @@ internal import Glibc
     /// - Throws: what is wrong, in the words of Go's library, which people search for.
     package func verify(_ chain: [Certificate], as role: Role) throws(CertificateError) {
         guard let leaf = chain.first else { throw CertificateError("tls: there is no certificate") }
+        lacksSystemAuthorities.withLock { lacks in
+            guard lacks else { return }
+            _ = unsafe X509_STORE_set_default_paths(store)
+            // It reports no failure, for example for want of a file descriptor.
+            lacks = unsafe OPENSSL_sk_num(X509_STORE_get0_objects(store)) == 0
+        }
         guard let context = unsafe X509_STORE_CTX_new(), let others = unsafe OPENSSL_sk_new_null() else {
             fatalError("out of memory")
         }
