@@ -3,6 +3,7 @@ package import NIOCore
 import RaftCore
 import RaftRuntime
 package import Replica
+import SocketSupport
 
 /// What watches need besides the store.
 package struct WatchOptions: Sendable {
@@ -43,7 +44,6 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
     private var isPaused = false
 
     private static let busyMax = TimeAmount.milliseconds(4)
-    private static let pause = TimeAmount.microseconds(50)
     /// As in etcd.
     private static let checksWithoutLeaderMax = 3
 
@@ -62,13 +62,13 @@ package final class LoopWatches: @unchecked Sendable {  // used on its event loo
             failed: { [node = shared.node] in node.fail(NodeFailure(part: .engine, reason: "\($0)")) })
     }
 
-    /// An event loop looks at its sockets only when it has no task left. So turns pause now and then: otherwise a
-    /// watcher that reads a long history would keep all other clients of the loop waiting.
+    /// Turns pause now and then. Otherwise a watcher that reads a long history would keep all other clients of the loop
+    /// waiting.
     private func takeTurn() {
         guard !isPaused else { return }
         guard busy < Self.busyMax else {
             (isPaused, busy) = (true, .zero)
-            eventLoop.scheduleTask(in: Self.pause) { [self] in
+            eventLoop.executeAfterSockets { [self] in
                 isPaused = false
                 takeTurn()
             }

@@ -2,6 +2,7 @@ import APISupport
 import HTTPServer
 import MVCC
 import NIOCore
+import SocketSupport
 import StoreAccess
 
 /// `/riot/bucket/…`: Riot's buckets, and the keys in them. ``RiotBucket`` stores them, and ``RiotReturn`` has the
@@ -126,8 +127,7 @@ struct BucketRoutes: Sendable {
         guard !call.request.cancellation.isCancelled else {
             return call.respond(RiotReturn.failed(.tooManyRequests))
         }
-        // With a delay, because an event loop looks at its sockets only when it has no task left.
-        call.eventLoop.scheduleTask(in: .microseconds(50)) { [count] in goOn(count, call, done) }
+        call.eventLoop.executeAfterSockets { [count] in goOn(count, call, done) }
     }
 
     // MARK: Keys
