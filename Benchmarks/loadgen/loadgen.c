@@ -166,7 +166,7 @@ struct slot {
     enum operation operation;  // of this request
     bool mustRepeat, ready, malformed;
     uint64_t number;  // among all slots of its role
-    uint64_t key, startedAt, resumeAt;
+    uint64_t key, nextKey, startedAt, resumeAt;
     uint64_t prepared;  // requests that succeeded in the set-up of kubernetes or idle
     bool counted;       // of page and list: the message with the count has come
 
@@ -461,8 +461,13 @@ static size_t put_txn(struct slot *s, uint8_t *message, const char *key, size_t 
 
 static uint64_t choose_key(struct slot *s) {
     struct worker *w = s->link->worker;
-    if (options.operation == opKubernetes)
-        return s->number + client_count() * (s->ready ? random_below(w, own_keys(s)) : s->prepared);
+    if (options.operation == opKubernetes) {
+        // The key is drawn one request early, so that the generator does not wait for the memory of its revision.
+        uint64_t key = s->ready ? s->nextKey : s->number + client_count() * s->prepared;
+        s->nextKey = s->number + client_count() * random_below(w, own_keys(s));
+        __builtin_prefetch(&modRevisions[s->nextKey]);
+        return key;
+    }
     if (s->operation == opTxnPut) return s->number + client_count() * random_below(w, txnKeysEach);
     if (s->operation == opPage) return 0;
     if (s->operation == opList) return s->key + s->found;

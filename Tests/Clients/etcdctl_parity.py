@@ -84,7 +84,7 @@ class Playing:
                 self.ids[kind] = found.group(1)
                 for text in (str(number), f"{number:x}", f"{number:016x}"):
                     self.names[text] = f"<the {kind}>"
-        for found in re.findall(r'"?ID"? ?: ?(\d{15,})', out):
+        for found in re.findall(r'"?ID"? ?: ?(\d{10,})', out):
             # In other formats than the simple one; which it is, is not asked.
             for text in (found, f"{int(found):x}", f"{int(found):016x}"):
                 self.names.setdefault(text, "<an id>")
