@@ -85,6 +85,8 @@ struct RocksDBEngineTests {
                 found.insert(count)
                 // And it goes on from there.
                 try Self.commit(count + 1, to: engine)
+                let killedAgain = try Self.copy(left)
+                #expect(try Self.commits(in: RocksDBEngine(path: killedAgain.path)) == count + 1)
                 engine.close()
                 #expect(try Self.commits(in: RocksDBEngine(path: left.path)) == count + 1)
             } catch {

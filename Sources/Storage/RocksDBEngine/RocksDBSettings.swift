@@ -31,6 +31,11 @@ import CRocksDB
         unsafe rocksdb_lru_cache_options_destroy(limits)
         unsafe tables = rocksdb_block_based_options_create()
 
+        // A start need not wait until the log's rows are compressed into tables. The C API has no setter for this.
+        var message: UnsafeMutablePointer<CChar>? = nil
+        unsafe rocksdb_get_options_from_string(handle, "avoid_flush_during_recovery=true", handle, &message)
+        if let text = unsafe RocksDBDatabase.take(message) { preconditionFailure("RocksDB lacks an option: \(text)") }
+
         // In an existing database, a missing file is damage. RocksDB must not start an empty one.
         unsafe rocksdb_options_set_create_if_missing(handle, isNew ? 1 : 0)
         unsafe rocksdb_options_set_create_missing_column_families(handle, isNew ? 1 : 0)

@@ -114,7 +114,8 @@ extension StorageEngine {
 }
 
 extension EngineSnapshot {
-    package func isEmpty(_ table: Table) -> Bool { !makeCursor(table).first() }
+    /// It looks at the end, because gigabytes of deleted rows may lie before the first one.
+    package func isEmpty(_ table: Table) -> Bool { !makeCursor(table).last() }
 
     package func values(
         _ table: Table, ofMany keys: UnsafeRawBufferPointer, keyBytes: Int
