@@ -218,18 +218,26 @@ struct RocksDBEngineTests {
         #expect(throws: EngineError.self) { try engine.snapshot() }
     }
 
-    @Test func `deleted versions give their space back, though nothing more is written`() async throws {
+    /// Many small ones, a few large ones, and a few large ones among many small ones.
+    @Test(arguments: [(4_500, 1_000, 500), (5, 1_000_000, 0), (5, 1_000_000, 5_000)])
+    func `deleted versions give their space back, though nothing more is written`(
+        deleted: Int, bytes: Int, kept: Int
+    ) async throws {
         let directory = TestDirectory()
         var engine = try RocksDBEngine(path: directory.path)
         var random = SplitMix(1)
-        try engine.commit((0..<5_000).map { .put(.versions, key: number($0), value: random.bytes(1_000)) })
+        try engine.commit(
+            (0..<deleted + kept).map {
+                .put(.versions, key: number($0), value: random.bytes($0 < deleted ? bytes : 50))
+            }
+        )
         engine.close()
         engine = try RocksDBEngine(path: directory.path)
-        #expect(engine.size().inUse > 5_000_000)
-        try engine.commit((0..<4_500).map { .delete(.versions, key: number($0)) })
-        for _ in 0..<200 where engine.size().inUse > 1_000_000 { try await Task.sleep(for: .milliseconds(50)) }
-        #expect(engine.size().inUse <= 1_000_000)
-        #expect(try engine.snapshot().rows(.versions).count == 500)
+        #expect(engine.size().inUse > 4_500_000)
+        try engine.commit((0..<deleted).map { .delete(.versions, key: number($0)) })
+        for _ in 0..<200 where engine.size().inUse > 900_000 { try await Task.sleep(for: .milliseconds(50)) }
+        #expect(engine.size().inUse <= 900_000)
+        #expect(try engine.snapshot().rows(.versions).count == kept)
     }
 
     /// Loading 30 GB once failed, because merging could not keep up.

@@ -25,9 +25,23 @@ package final class RocksDBEngine: StorageEngine {
 
     /// Nil after `close()`.
     private let database: Mutex<RocksDBDatabase?>
-    /// The versions that were deleted since the buffers were last written for their sake. Its lock also guarantees that
-    /// commits come from one thread at a time.
-    private let deletedVersions = Mutex(0)
+    /// Its lock also guarantees that commits come from one thread at a time.
+    private let deletions = Mutex(WaitingDeletions())
+
+    /// Deleted versions that are still in the buffer. They are small, and may not fill it for hours. But they free
+    /// nothing while they are there, and a member at its quota writes nothing else.
+    private struct WaitingDeletions {
+        var count = 0
+        var lastWritten: ContinuousClock.Instant?
+
+        /// A few deletions may free much, so none waits long. Each write of the buffer makes a table, so many deletions
+        /// go together.
+        func areDue(in database: RocksDBDatabase) -> Bool {
+            guard count > 0 else { return false }
+            guard let lastWritten, .now - lastWritten < .seconds(10) else { return true }
+            return count >= database.versionCount / 16
+        }
+    }
 
     /// Whether the directory has an engine, intact or damaged. An incomplete one, whose creation was interrupted, does
     /// not count.
@@ -74,14 +88,13 @@ package final class RocksDBEngine: StorageEngine {
     }
 
     private func write(_ writes: RocksDBBatch, to database: RocksDBDatabase) throws(EngineError) {
-        let result: Result<Void, EngineError> = deletedVersions.withLock { deleted in
+        let result: Result<Void, EngineError> = deletions.withLock { deletions in
             Result { () throws(EngineError) in
                 try database.write(writes)
-                deleted += writes.deletedVersions
-                // Deletions are small, and may not fill the buffer for hours. They free nothing while they are there.
-                guard deleted >= RocksDBSettings.deletionsMin, deleted >= database.versionCount / 16 else { return }
+                deletions.count += writes.deletedVersions
+                guard deletions.areDue(in: database) else { return }
                 database.writeBuffers(waits: false)
-                deleted = 0
+                deletions = WaitingDeletions(lastWritten: .now)
             }
         }
         try result.get()

@@ -9,9 +9,6 @@ import CRocksDB
     private let cache: OpaquePointer
     private let tables: OpaquePointer
 
-    /// A table is merged if it has this many deletions among twice as many consecutive rows.
-    static let deletionsMin = 2_048
-
     /// `InfoLogLevel::NUM_INFO_LOG_LEVELS` of rocksdb/env.h.
     private static let aboveAllLevels: Int32 = 6
     private static let pointInTimeRecovery = Int32(rocksdb_point_in_time_recovery)
@@ -65,9 +62,6 @@ import CRocksDB
         unsafe rocksdb_options_set_bytes_per_sync(handle, 1 << 20)
         // Otherwise the last reader of a merged table would delete its file, and that may be an event loop.
         unsafe rocksdb_options_set_avoid_unnecessary_blocking_io(handle, 1)
-        // Free the space of deleted rows soon, for example after compaction.
-        unsafe rocksdb_options_add_compact_on_deletion_collector_factory(
-            handle, 2 * Self.deletionsMin, Self.deletionsMin)
 
         unsafe rocksdb_block_based_options_set_block_cache(tables, cache)
         unsafe rocksdb_block_based_options_set_block_size(tables, options.blockBytes)
@@ -95,6 +89,11 @@ import CRocksDB
         unsafe rocksdb_options_set_compression_options(versions, Self.defaultWindowBits, 1, 0, 0)
         unsafe rocksdb_options_set_compression(handle, Self.lz4)
         unsafe rocksdb_options_set_bottommost_compression(handle, Self.zstd)
+
+        // Free the space of deleted rows soon: a table is merged if it has so many deletions among so many consecutive
+        // rows. A single version may be large.
+        unsafe rocksdb_options_add_compact_on_deletion_collector_factory(handle, 4_096, 2_048)
+        unsafe rocksdb_options_add_compact_on_deletion_collector_factory(versions, 4_096, 1)
     }
 
     deinit {

@@ -8,7 +8,7 @@ struct DefragCommand: AsyncParsableCommand {
         usage: "martlet defrag [--cluster] [options]",
         discussion: """
             One member after the other. An etcd member answers nothing while it is at it: give it time with \
-            --command-timeout.
+            --command-timeout. A Martlet member has nothing to do.
 
             Example:
               martlet defrag --cluster --command-timeout 60s
