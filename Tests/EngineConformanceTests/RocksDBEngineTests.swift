@@ -41,12 +41,18 @@ struct RocksDBEngineTests {
     /// How many commits the state holds, having seen to it that it holds them whole and in order.
     private static func commits(in engine: RocksDBEngine, valueBytes: Int = 300) throws -> Int {
         let snapshot = try engine.snapshot()
+        let count = versions(in: snapshot, valueBytes: valueBytes)
+        #expect(snapshot.value(.meta, [1]) == (count == 0 ? nil : number(count)))
+        return count
+    }
+
+    /// The same for the table `versions` alone.
+    private static func versions(in snapshot: any EngineSnapshot, valueBytes: Int = 300) -> Int {
         let rows = snapshot.rows(.versions)
         for (index, row) in rows.enumerated() {
             var random = SplitMix(UInt64(index + 1))
             #expect(row.key == number(index + 1) && row.value == random.bytes(valueBytes))
         }
-        #expect(snapshot.value(.meta, [1]) == (rows.isEmpty ? nil : number(rows.count)))
         return rows.count
     }
 
@@ -134,7 +140,9 @@ struct RocksDBEngineTests {
             do {
                 // A length that leads beyond the end looks like a record that was not written whole. Then a column
                 // family lacks its newest table, which `State` notices.
-                #expect([0, 20].contains(try RocksDBEngine(path: left.path).snapshot().rows(.versions).count))
+                let snapshot = try RocksDBEngine(path: left.path).snapshot()
+                #expect([0, 20].contains(Self.versions(in: snapshot)))
+                #expect([nil, number(20)].contains(snapshot.value(.meta, [1])))
             } catch {
                 #expect(isCorrupt(error), "\(error)")
                 refused += 1

@@ -118,16 +118,21 @@ import Testing
     }
 
     @Test func `a record that is not in its place stops the read, and no older one answers`() throws {
+        func lastKey(_ engine: any StorageEngine) throws -> [UInt8] {
+            let rows = try engine.snapshot().makeCursor(.versions)
+            return withExtendedLifetime(rows) { rows.last() ? Array(rows.key) : [] }
+        }
         let member = try member()
-        var opened = 0
         for bit in 0..<8 * RevisionRow.keyBytes {
             let engine = try #require(try moved(member, .versions, row: 5, bit: bit))
-            // A row that has moved to the end is found sooner.
-            guard let view = try? Member(engine: engine).state.view else { continue }
-            opened += 1
+            // A row that has moved behind the last one is found sooner.
+            guard try lastKey(engine) == lastKey(member.engine) else {
+                #expect(throws: StateError.self) { try Member(engine: engine) }
+                continue
+            }
+            let view = try Member(engine: engine).state.view
             for read in [query("a"), query("\0", to: "\0")] { #expect(throws: ReadError.self) { try view.range(read) } }
         }
-        #expect(opened > 30)
     }
 
     @Test func `commands and views never meet a row that is newer than what they see`() throws {

@@ -26,7 +26,7 @@ enum RocksDBKey {
 /// Writes that are committed together.
 @safe final class RocksDBBatch {
     let handle: OpaquePointer
-    private let database: RocksDBDatabase
+    let database: RocksDBDatabase
     private(set) var deletedVersions = 0
 
     init(for database: RocksDBDatabase) {

@@ -34,8 +34,8 @@ package final class RocksDBEngine: StorageEngine {
         var count = 0
         var lastWritten: ContinuousClock.Instant?
 
-        /// A few deletions may free much, so none waits long. Each write of the buffer makes a table, so many deletions
-        /// go together.
+        /// A few deletions may free much. But each write of the buffer makes a table, so those that closely follow
+        /// others wait for a later commit.
         func areDue(in database: RocksDBDatabase) -> Bool {
             guard count > 0 else { return false }
             guard let lastWritten, .now - lastWritten < .seconds(10) else { return true }
@@ -60,8 +60,7 @@ package final class RocksDBEngine: StorageEngine {
     package func snapshot() throws(EngineError) -> any EngineSnapshot { RocksDBSnapshot(try open()) }
 
     package func commit(_ batch: [Mutation]) throws(EngineError) {
-        let database = try open()
-        let writes = RocksDBBatch(for: database)
+        let writes = RocksDBBatch(for: try open())
         for mutation in batch {
             switch mutation {
             case .put(let table, let key, let value):
@@ -71,12 +70,11 @@ package final class RocksDBEngine: StorageEngine {
             case .delete(let table, let key): unsafe key.withUnsafeBytes { unsafe writes.delete(table, $0) }
             }
         }
-        try write(writes, to: database)
+        try write(writes)
     }
 
     package func commit(_ overlay: TreeSet) throws(EngineError) {
-        let database = try open()
-        let writes = RocksDBBatch(for: database)
+        let writes = RocksDBBatch(for: try open())
         unsafe overlay.forEachRow { table, key, value in
             if let value = unsafe value {
                 unsafe writes.put(table, key, value)
@@ -84,10 +82,11 @@ package final class RocksDBEngine: StorageEngine {
                 unsafe writes.delete(table, key)
             }
         }
-        try write(writes, to: database)
+        try write(writes)
     }
 
-    private func write(_ writes: RocksDBBatch, to database: RocksDBDatabase) throws(EngineError) {
+    private func write(_ writes: RocksDBBatch) throws(EngineError) {
+        let database = writes.database
         let result: Result<Void, EngineError> = deletions.withLock { deletions in
             Result { () throws(EngineError) in
                 try database.write(writes)

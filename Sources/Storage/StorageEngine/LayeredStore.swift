@@ -74,7 +74,7 @@ final class EngineMoment: Sendable {
     let snapshot: any EngineSnapshot
     private let emptyTables: [Bool]
 
-    /// A table that had rows is not asked again. An engine may have to pass many deleted rows to find its first one.
+    /// A table that had rows is not asked again. An engine may have to pass many deleted rows to find a live one.
     init(_ engine: any StorageEngine, after previous: EngineMoment? = nil) throws(EngineError) {
         let snapshot = try engine.snapshot()
         self.snapshot = snapshot
