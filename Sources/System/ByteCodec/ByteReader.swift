@@ -34,7 +34,7 @@ extension DecodingError: CustomStringConvertible {
         position = 0
     }
 
-    @inlinable public var remaining: Int { unsafe base.count - offset }
+    @inlinable public var remaining: Int { unsafe base.count &- offset }
     @inlinable public var isAtEnd: Bool { remaining == 0 }
 
     @inlinable @inline(__always) public mutating func readByte() throws(DecodingError) -> UInt8 {
@@ -62,23 +62,11 @@ extension DecodingError: CustomStringConvertible {
     }
 
     @inlinable @inline(__always) public mutating func readVarint() throws(DecodingError) -> UInt64 {
-        guard remaining >= 1, unsafe base[offset] < 0x80 else { return try readLongVarint() }
-        return UInt64(try readByte())
-    }
-
-    @usableFromInline mutating func readLongVarint() throws(DecodingError) -> UInt64 {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
-        while true {
-            guard remaining >= 1 else { throw .truncated(needed: 1, available: 0) }
-            let byte = unsafe base[offset]
-            position += 1
-            if shift == 63, byte > 1 { throw .varintTooLong }
-            value |= UInt64(byte & 0x7f) << shift
-            if byte < 0x80 { return value }
-            shift += 7
-            if shift > 63 { throw .varintTooLong }
+        guard let (value, end) = unsafe varint(in: base, at: position) else {
+            throw remaining < 10 ? .truncated(needed: 1, available: 0) : .varintTooLong
         }
+        position = end
+        return value
     }
 
     /// The next `count` bytes, without a copy.
@@ -86,12 +74,13 @@ extension DecodingError: CustomStringConvertible {
         -> UnsafeRawBufferPointer
     {
         guard count >= 0, remaining >= count else { throw .truncated(needed: count, available: remaining) }
-        defer { position += count }
-        return unsafe UnsafeRawBufferPointer(rebasing: base[offset..<offset + count])
+        defer { position &+= count }
+        return unsafe UnsafeRawBufferPointer(start: base.baseAddress?.advanced(by: offset), count: count)
     }
 
     /// Reads a length as a varint, then that many bytes, without a copy.
-    @inlinable public mutating func readLengthPrefixed() throws(DecodingError) -> UnsafeRawBufferPointer {
+    @inlinable @inline(__always)
+    public mutating func readLengthPrefixed() throws(DecodingError) -> UnsafeRawBufferPointer {
         let length = try readVarint()
         guard length <= UInt64(remaining) else {
             throw .truncated(needed: Int(clamping: length), available: remaining)
@@ -106,4 +95,24 @@ extension DecodingError: CustomStringConvertible {
     @inlinable public func expectEnd() throws(DecodingError) {
         guard isAtEnd else { throw .trailingBytes(remaining) }
     }
+}
+
+/// The varint at a position, and the position after it; nil if the bytes end first, or it has more than 64 bits.
+@inlinable @inline(__always)
+public func varint(in bytes: UnsafeRawBufferPointer, at position: Int) -> (value: UInt64, end: Int)? {
+    guard position < bytes.count else { return nil }
+    let first = unsafe bytes[position]
+    return unsafe first < 0x80 ? (UInt64(first), position &+ 1) : longVarint(in: bytes, at: position)
+}
+
+@usableFromInline
+func longVarint(in bytes: UnsafeRawBufferPointer, at start: Int) -> (value: UInt64, end: Int)? {
+    var value: UInt64 = 0
+    for count in 0..<min(10, bytes.count - start) {
+        let byte = unsafe bytes[start &+ count]
+        value |= UInt64(byte & 0x7f) &<< UInt64(truncatingIfNeeded: 7 &* count)
+        // After nine bytes only one of the 64 bits is left.
+        if byte < 0x80 { return count < 9 || byte <= 1 ? (value, start &+ count &+ 1) : nil }
+    }
+    return nil
 }

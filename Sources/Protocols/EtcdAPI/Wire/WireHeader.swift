@@ -7,7 +7,7 @@ public struct WireHeader: Equatable, Sendable {
 
     public init() {}
 
-    public init(clusterID: UInt64, memberID: UInt64, revision: Int64, raftTerm: UInt64) {
+    @inlinable public init(clusterID: UInt64, memberID: UInt64, revision: Int64, raftTerm: UInt64) {
         self.clusterID = clusterID
         self.memberID = memberID
         self.revision = revision
@@ -46,7 +46,7 @@ public struct WireHeaderOnlyResponse: Equatable, Sendable {
     public var header: WireHeader?
 
     public init() {}
-    public init(header: WireHeader?) { self.header = header }
+    @inlinable public init(header: WireHeader?) { self.header = header }
 }
 
 extension WireHeaderOnlyResponse: WireDecodable, WireEncodable {

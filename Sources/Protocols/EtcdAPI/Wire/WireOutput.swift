@@ -45,24 +45,26 @@ public struct WireWriter: WireOutput {
         position += 1
     }
 
-    @inlinable public mutating func append(raw: UnsafeRawBufferPointer) {
-        guard let source = raw.baseAddress, raw.count > 0 else { return }
-        precondition(memory.count - position >= raw.count, "a message is longer than it said")
-        // The precondition implies that the memory is not empty, so it has an address.
-        (memory.baseAddress! + position).copyMemory(from: source, byteCount: raw.count)
-        position += raw.count
+    @inlinable @inline(__always) public mutating func append(raw: UnsafeRawBufferPointer) {
+        guard let source = raw.baseAddress, let start = memory.baseAddress else { return }
+        let (place, end) = (position, position + raw.count)
+        precondition(end <= memory.count, "a message is longer than it said")
+        position = end
+        (start + place).copyMemory(from: source, byteCount: raw.count)
     }
 
-    /// It keeps the position in a local variable. The compiler would load and store it again for each byte.
+    /// It keeps its state in local variables. The compiler would load and store it again for each byte.
     @inlinable @inline(__always) public mutating func varint(_ value: UInt64) {
-        var local = self
-        var rest = value
+        let memory = memory
+        var (place, rest) = (position, value)
+        precondition(place &+ varintLength(value) <= memory.count, "a message is longer than it said")
         while rest >= 0x80 {
-            local.append(byte: UInt8(truncatingIfNeeded: rest) | 0x80)
-            rest >>= 7
+            memory[place] = UInt8(truncatingIfNeeded: rest) | 0x80
+            place &+= 1
+            rest &>>= 7
         }
-        local.append(byte: UInt8(truncatingIfNeeded: rest))
-        position = local.position
+        memory[place] = UInt8(truncatingIfNeeded: rest)
+        position = place &+ 1
     }
 
     @inlinable public mutating func reserve(_ count: Int) {}
@@ -99,7 +101,7 @@ public enum WireSize {
     @inlinable @inline(__always) public static func tag(_ field: Int) -> Int { varintLength(UInt64(field) << 3) }
 
     @inlinable @inline(__always) public static func uint64(_ field: Int, _ value: UInt64) -> Int {
-        value == 0 ? 0 : tag(field) + varintLength(value)
+        value == 0 ? 0 : tag(field) &+ varintLength(value)
     }
     @inlinable @inline(__always) public static func int64(_ field: Int, _ value: Int64) -> Int {
         uint64(field, UInt64(bitPattern: value))
@@ -112,7 +114,7 @@ public enum WireSize {
     @inlinable public static func bool(_ field: Int, _ value: Bool) -> Int { value ? tag(field) + 1 : 0 }
     /// The size of a length-delimited field with `count` bytes, which is written even if it is empty.
     @inlinable @inline(__always) public static func delimited(_ field: Int, _ count: Int) -> Int {
-        tag(field) + varintLength(UInt64(count)) + count
+        tag(field) &+ varintLength(UInt64(truncatingIfNeeded: count)) &+ count
     }
     @inlinable public static func bytes(_ field: Int, _ value: some WireBytes) -> Int {
         let count = value.wireCount
@@ -175,12 +177,12 @@ extension WireOutput {
         varint(UInt64(count))
     }
 
-    @inlinable public mutating func bytes(_ field: Int, _ value: some WireBytes) {
+    @inlinable @inline(__always) public mutating func bytes(_ field: Int, _ value: some WireBytes) {
         guard value.wireCount > 0 else { return }
         presentBytes(field, value)
     }
 
-    @inlinable public mutating func presentBytes(_ field: Int, _ value: some WireBytes) {
+    @inlinable @inline(__always) public mutating func presentBytes(_ field: Int, _ value: some WireBytes) {
         delimited(field, value.wireCount)
         value.withWireBytes { append(raw: $0) }
     }

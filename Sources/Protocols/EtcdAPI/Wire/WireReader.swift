@@ -1,3 +1,5 @@
+import ByteCodec
+
 /// Protobuf's six ways to encode a value.
 public enum WireType: UInt8, Sendable {
     case varint = 0
@@ -47,36 +49,20 @@ public struct WireReader {
 
     @inline(__always)
     public mutating func readVarint() throws(WireError) -> UInt64 {
-        guard position < base.count else { throw .truncated }
-        let first = base[position]
-        if first < 0x80 {
-            position += 1
-            return UInt64(first)
+        guard let (value, end) = varint(in: base, at: position) else {
+            throw base.count - position < 10 ? .truncated : .varintTooLong
         }
-        return try readLongVarint()
+        position = end
+        return value
     }
 
-    private mutating func readLongVarint() throws(WireError) -> UInt64 {
-        var value: UInt64 = 0
-        var shift: UInt64 = 0
-        while true {
-            guard position < base.count else { throw .truncated }
-            let byte = base[position]
-            position += 1
-            // After nine bytes only one of the 64 bits is left.
-            if shift == 63, byte > 1 { throw .varintTooLong }
-            value |= UInt64(byte & 0x7f) << shift
-            if byte < 0x80 { return value }
-            shift += 7
-        }
-    }
-
+    @inline(__always)
     private mutating func readLengthDelimited() throws(WireError) -> UnsafeRawBufferPointer {
         let length = try readVarint()
-        guard length <= UInt64(base.count - position) else { throw .truncated }
-        let count = Int(length)
-        defer { position += count }
-        return UnsafeRawBufferPointer(rebasing: base[position..<position + count])
+        guard length <= UInt64(truncatingIfNeeded: base.count &- position) else { throw .truncated }
+        let count = Int(truncatingIfNeeded: length)
+        defer { position &+= count }
+        return UnsafeRawBufferPointer(start: base.baseAddress?.advanced(by: position), count: count)
     }
 
     // MARK: Fields
@@ -135,6 +121,7 @@ public struct WireReader {
     }
 
     /// A reader for the message in this field.
+    @inline(__always)
     public mutating func message(_ tag: WireTag) throws(WireError) -> WireReader {
         let body = try bytes(tag)
         guard depth < WireLimits.messageDepthMax else { throw .nestedTooDeeply }
