@@ -49,6 +49,14 @@ import Testing
         }
     }
 
+    @Test(arguments: [1, 127, 128, .max] as [Int64])
+    func `both make the same response`(revision: Int64) {
+        let header = WireHeader(clusterID: .max, memberID: 7, revision: revision, raftTerm: 300)
+        let answer = TransactionAnswer(
+            revision: Revision(revision), succeeded: true, answers: [.put(PutAnswer(revision: Revision(revision)))])
+        #expect(ConditionalPutResponse(header: header).encoded() == WireTxnResponse(answer, header: header).encoded())
+    }
+
     @Test func `options take the general way`() {
         var (put, get) = (WirePutRequest<[UInt8]>(), WireRangeRequest<[UInt8]>())
         (put.key, put.prevKV, get.key, get.keysOnly) = (Array("key".utf8), true, Array("key".utf8), true)

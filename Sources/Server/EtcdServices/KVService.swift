@@ -63,6 +63,9 @@ package struct KVService: Sendable {
     private func transaction(_ call: GRPCCall, _ message: ByteBuffer) {
         let client = store.client(on: call.eventLoop)
         let done: StoreClient.Done<TransactionAnswer> = { result in
+            if case .success(let answer) = result, let revision = answer.revisionOfOnlyPut {
+                return call.reply(encoding: ConditionalPutResponse(header: store.header(revision: revision.rawValue)))
+            }
             call.answer(result) { WireTxnResponse($0, header: store.header(revision: $0.revision?.rawValue ?? 0)) }
         }
         do {
@@ -95,5 +98,13 @@ package struct KVService: Sendable {
         ) { result in
             call.answer(result) { WireHeaderOnlyResponse(header: store.header(revision: $0.rawValue)) }
         }
+    }
+}
+
+extension TransactionAnswer {
+    /// Set if it has succeeded, and says nothing but the revision of one put, as nearly all of Kubernetes' do.
+    fileprivate var revisionOfOnlyPut: Revision? {
+        guard succeeded, answers.count == 1, case .put(let put) = answers[0], put.previous == nil else { return nil }
+        return put.revision
     }
 }

@@ -83,8 +83,9 @@ package struct TreeSet: @unchecked Sendable {
         _ table: Table, _ key: UnsafeRawBufferPointer, valueCount: Int?
     ) -> UnsafeMutableRawBufferPointer {
         own()
-        let row = unsafe TreeRow(key: key, valueCount: valueCount, in: owner.arena)
-        trees[Int(table.rawValue)].insert(row, epoch: owner.epoch, in: owner.arena)
+        let (arena, epoch) = (owner.arena, owner.epoch)
+        let row = unsafe TreeRow(key: key, valueCount: valueCount, in: arena)
+        trees[Int(table.rawValue)].insert(row, epoch: epoch, in: arena)
         return unsafe UnsafeMutableRawBufferPointer(mutating: row.value ?? UnsafeRawBufferPointer(start: nil, count: 0))
     }
 

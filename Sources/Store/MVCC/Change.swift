@@ -29,10 +29,10 @@ package struct RecordedChanges: RandomAccessCollection, Sendable {
 
     package init() {}
 
-    /// Has room for as many changes as `other` has, unless these are very large.
+    /// Has room for twice as many changes as `other` has, unless these are very large. Growing would copy all values.
     init(like other: RecordedChanges) {
-        entries.reserveCapacity(Swift.min(other.count, 1 << 10))
-        bytes.reserveCapacity(Swift.min(other.byteCount, 1 << 20))
+        entries.reserveCapacity(Swift.min(2 * other.count, 1 << 10))
+        bytes.reserveCapacity(Swift.min(2 * other.byteCount, 1 << 20))
     }
 
     package var startIndex: Int { 0 }

@@ -50,28 +50,44 @@ package enum CommandCodec {
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, lease: LeaseID = .none, flags: PutFlags = [],
         prefixBytes: Int = 0, spareBytes: Int = 0
     ) -> [UInt8] {
-        var flags = flags.subtracting(.hasLease)
-        if lease != .none { flags.insert(.hasLease) }
-        let leaseBits = UInt64(bitPattern: lease.rawValue)
-        let count =
-            prefixBytes + 3 + (lease == .none ? 0 : varintLength(leaseBits)) + varintLength(UInt64(key.count))
-            + key.count
-            + varintLength(UInt64(value.count)) + value.count
-        var record = [UInt8](repeating: 0, count: count + spareBytes)
-        unsafe record.withUnsafeMutableBytes { memory in
-            var place = unsafe memory.baseAddress! + prefixBytes
-            unsafe place.storeBytes(of: version, as: UInt8.self)
-            unsafe (place + 1).storeBytes(of: Tag.put.rawValue, as: UInt8.self)
-            unsafe (place + 2).storeBytes(of: flags.rawValue, as: UInt8.self)
-            unsafe place += 3
-            if lease != .none { unsafe place = unsafe storeVarint(leaseBits, at: place) }
-            unsafe place = unsafe storeVarint(UInt64(key.count), at: place)
-            unsafe place = unsafe store(key, at: place)
-            unsafe place = unsafe storeVarint(UInt64(value.count), at: place)
-            _ = unsafe store(value, at: place)
+        let bytesMax = putBytesMax + key.count + value.count
+        return unsafe record(.put, bytesMax: bytesMax, prefixBytes: prefixBytes, spareBytes: spareBytes) { place in
+            unsafe storePut(key: key, value: value, lease: lease, flags: flags, at: place)
         }
-        record.removeLast(spareBytes)
+    }
+
+    /// What a put needs besides its key and value: flags, a lease, and two lengths.
+    static var putBytesMax: Int { 1 + 10 + 2 * 5 }
+
+    /// Makes a record in one allocation.
+    /// - Parameter body: writes what follows the tag, and returns the address after it.
+    @inline(__always)
+    static func record(
+        _ tag: Tag, bytesMax: Int, prefixBytes: Int, spareBytes: Int,
+        _ body: (UnsafeMutableRawPointer) -> UnsafeMutableRawPointer
+    ) -> [UInt8] {
+        var record: [UInt8] = []
+        record.append(addingCapacity: prefixBytes + 2 + bytesMax + spareBytes) { span in
+            unsafe span.withUnsafeMutableBufferPointer { memory, count in
+                let start = UnsafeMutableRawPointer(memory.baseAddress!)
+                unsafe start.initializeMemory(as: UInt8.self, repeating: 0, count: prefixBytes)
+                unsafe (memory[prefixBytes], memory[prefixBytes + 1]) = (version, tag.rawValue)
+                count = unsafe body(start + prefixBytes + 2) - start
+            }
+        }
         return record
+    }
+
+    static func storePut(
+        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, lease: LeaseID, flags: PutFlags,
+        at start: UnsafeMutableRawPointer
+    ) -> UnsafeMutableRawPointer {
+        let flags = lease == .none ? flags.subtracting(.hasLease) : flags.union(.hasLease)
+        unsafe start.storeBytes(of: flags.rawValue, as: UInt8.self)
+        var place = unsafe start + 1
+        if lease != .none { unsafe place = unsafe storeVarint(UInt64(bitPattern: lease.rawValue), at: place) }
+        unsafe place = unsafe store(key, at: storeVarint(UInt64(key.count), at: place))
+        return unsafe store(value, at: storeVarint(UInt64(value.count), at: place))
     }
 
     /// Encodes any command, with `prefixBytes` zero bytes before it.
@@ -268,13 +284,13 @@ package enum CommandCodec {
 
     /// Reads a transaction up to its second branch.
     private static func readConditionalPut(_ reader: inout ByteReader) throws(DecodingError) -> BorrowedPut? {
-        guard try readCount(&reader) == 1, try reader.readByte() == Comparison.Relation.equal.rawValue,
+        guard try reader.readVarint() == 1, try reader.readByte() == Comparison.Relation.equal.rawValue,
             try reader.readByte() == modRevisionTarget
         else { return nil }
         let revision = try readNumber(&reader)
         guard try reader.readByte() == singleKey else { return nil }
         let key = try unsafe reader.readLengthPrefixed()
-        guard try readCount(&reader) == 1, try reader.readByte() == OperationTag.put.rawValue else { return nil }
+        guard try reader.readVarint() == 1, try reader.readByte() == OperationTag.put.rawValue else { return nil }
         var put = try readBorrowedPut(&reader)
         put.expectedRevision = revision
         return unsafe haveEqualBytes(put.key, key) ? put : nil
@@ -287,16 +303,19 @@ package enum CommandCodec {
         return tag
     }
 
+    @inline(__always)
     private static func readFlags(_ reader: inout ByteReader, known: UInt8) throws(DecodingError) -> UInt8 {
         let flags = try reader.readByte()
         guard flags & ~known == 0 else { throw .invalid("flags \(flags)") }
         return flags
     }
 
+    @inline(__always)
     private static func readNumber(_ reader: inout ByteReader) throws(DecodingError) -> Int64 {
         Int64(bitPattern: try reader.readVarint())
     }
 
+    @inline(__always)
     private static func readBorrowedPut(_ reader: inout ByteReader) throws(DecodingError) -> BorrowedPut {
         var flags = PutFlags(rawValue: try readFlags(&reader, known: PutFlags.known))
         var lease = LeaseID.none

@@ -18,12 +18,12 @@
     /// The same record that ``CommandCodec`` makes of this transaction, with `prefixBytes` zero bytes before it.
     /// - Parameter spareBytes: capacity for what the caller appends.
     package func encoded(prefixBytes: Int, spareBytes: Int = 0) -> [UInt8] {
-        // At most twenty single bytes, two numbers, and four lengths.
-        let bytesMax = unsafe prefixBytes + 20 + 2 * 10 + 4 * 5 + 3 * key.count + value.count
-        return unsafe [UInt8](unsafeUninitializedCapacity: bytesMax + spareBytes) { memory, count in
-            let start = UnsafeMutableRawPointer(memory.baseAddress!)
-            unsafe start.initializeMemory(as: UInt8.self, repeating: 0, count: prefixBytes)
-            var place = unsafe start + prefixBytes
+        // Besides the put: at most twenty single bytes, a number, and two keys with their lengths.
+        let bytesMax = unsafe 20 + 10 + 2 * 5 + CommandCodec.putBytesMax + 3 * key.count + value.count
+        return unsafe CommandCodec.record(
+            .transaction, bytesMax: bytesMax, prefixBytes: prefixBytes, spareBytes: spareBytes
+        ) { start in
+            var place = unsafe start
             func write(_ number: some BinaryInteger) {
                 unsafe place = unsafe storeVarint(UInt64(truncatingIfNeeded: number), at: place)
             }
@@ -31,9 +31,6 @@
                 write(bytes.count)
                 unsafe place = unsafe store(bytes, at: place)
             }
-            write(CommandCodec.version)
-            write(CommandCodec.Tag.transaction.rawValue)
-
             write(1)
             write(Comparison.Relation.equal.rawValue)
             write(CommandCodec.modRevisionTarget)
@@ -43,10 +40,7 @@
 
             write(1)
             write(CommandCodec.OperationTag.put.rawValue)
-            write(lease == .none ? 0 : CommandCodec.PutFlags.hasLease.rawValue)
-            if lease != .none { write(lease.rawValue) }
-            unsafe write(bytes: key)
-            unsafe write(bytes: value)
+            unsafe place = unsafe CommandCodec.storePut(key: key, value: value, lease: lease, flags: [], at: place)
 
             write(getsOtherwise ? 1 : 0)
             if getsOtherwise {
@@ -56,7 +50,7 @@
                 write(CommandCodec.singleKey)
                 unsafe write(bytes: key)
             }
-            count = unsafe place - start
+            return unsafe place
         }
     }
 }

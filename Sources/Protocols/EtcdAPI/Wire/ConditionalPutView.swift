@@ -1,3 +1,9 @@
+#if canImport(Glibc)
+    import Glibc
+#else
+    import Musl
+#endif
+
 /// A `TxnRequest` of the form in which Kubernetes writes everything: if a key has this mod revision, put it; otherwise
 /// get it, or do nothing. Decoding it allocates nothing.
 public struct ConditionalPutView {
@@ -23,11 +29,35 @@ public struct ConditionalPutView {
     }
 
     private static func areEqual(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
-        guard a.count == b.count else { return false }
-        // Without an early exit, the compiler compares many bytes at once.
-        var difference: UInt8 = 0
-        for place in 0..<a.count { difference |= a[place] ^ b[place] }
-        return difference == 0
+        guard a.count == b.count, let first = a.baseAddress, let second = b.baseAddress else {
+            return a.count == b.count
+        }
+        return memcmp(first, second, a.count) == 0
+    }
+}
+
+/// The `TxnResponse` of a transaction that has succeeded, and has made one put without a previous pair. Encoding it
+/// allocates nothing.
+public struct ConditionalPutResponse: WireEncodable {
+    @usableFromInline let header: WireHeader
+    /// The `PutResponse` has only a header, and that has only the revision.
+    @usableFromInline let put: WireHeaderOnlyResponse
+
+    @inlinable public init(header: WireHeader) {
+        self.header = header
+        put = WireHeaderOnlyResponse(
+            header: WireHeader(clusterID: 0, memberID: 0, revision: header.revision, raftTerm: 0))
+    }
+
+    @inlinable public var encodedSize: Int {
+        WireSize.message(1, header) + WireSize.bool(2, true) + WireSize.delimited(3, WireSize.message(2, put))
+    }
+
+    @inlinable public func encode<Output: WireOutput>(into output: inout Output) {
+        output.message(1, header)
+        output.bool(2, true)
+        output.delimited(3, WireSize.message(2, put))
+        output.message(2, put)
     }
 }
 
