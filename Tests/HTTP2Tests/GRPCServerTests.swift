@@ -17,7 +17,7 @@ import Testing
             #expect(answer?.fields["content-type"] == "application/grpc")
             #expect(answer?.body == RawPeer.message([1, 2, 3]))
             #expect(answer?.grpcStatus == "0")
-            #expect(answer?.grpcMessage == "")
+            #expect(answer?.grpcMessage == nil)
             let counters = await server.counters("/test.Echo/Unary")
             #expect(counters.started == 1)
             #expect(counters.handled[0] == 1)

@@ -22,8 +22,8 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
     private let counters: GRPCCounters
     private let messageBytesMax: Int
     private let headerListBytesMax: Int32
-    /// The session lives as long as its connection. Use it only in events of that connection.
-    private unowned(unsafe) let session: GRPCServerSession
+    /// The session frees it, and a call may outlive its session. Use it only in events of the connection.
+    private let knownFields: FieldCache
     @exclusivity(unchecked) private(set) var phase = Phase.fields
     /// The index of the server's method. For an unknown method it is the number of methods.
     @exclusivity(unchecked) private var method = -1
@@ -59,7 +59,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
     @exclusivity(unchecked) package private(set) var startedAt = NIODeadline.uptimeNanoseconds(0)
 
     init(session: GRPCServerSession, connection: HTTP2Connection) {
-        self.session = session
+        knownFields = session.fields
         server = session.server
         counters = session.counters
         messageBytesMax = session.server.options.messageBytesMax
@@ -254,7 +254,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
     }
 
     override func receivedField(_ name: HTTP2Bytes, _ value: HTTP2Bytes, isTrailer: Bool) {
-        let field = session.meaning(of: name, value)
+        let field = knownFields.find(name, value) ?? learn(name, value)
         guard !isTrailer else { return rules.receiveTrailer(field.rule) }
         guard phase == .fields else { return }
         rules.receive(field.rule)
@@ -291,6 +291,12 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         }
     }
 
+    private func learn(_ name: HTTP2Bytes, _ value: HTTP2Bytes) -> RequestField {
+        let meaning = RequestField(name, value, server)
+        knownFields.insert(name, value, meaning)
+        return meaning
+    }
+
     private func keep(_ name: HTTP2Bytes, _ value: HTTP2Bytes) {
         name.retain()
         value.retain()
@@ -303,9 +309,8 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         guard !isTrailer, phase == .fields, let connection else { return }
         phase = .open
         if server.observer != nil { startedAt = .now() }
-        let methods = server.methods
         let isKnown = method >= 0
-        if !isKnown { method = methods.all.count }
+        if !isKnown { method = server.methods.all.count }
         if headerListBytes > headerListBytesMax {
             counters.add(1, to: .started, method: method)
             finish(GRPCStatus(.resourceExhausted, "header list is too large"), httpStatus: 431)
@@ -340,7 +345,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
             return
         }
         guard isKnown else {
-            finish(methods.unknown(unknownPath?.string ?? ""), httpStatus: 200)
+            finish(server.methods.unknown(unknownPath?.string ?? ""), httpStatus: 200)
             return
         }
         guard encoding != .unknown else {
@@ -366,7 +371,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
             }
             setDeadline(limit)
         }
-        if case .streaming(let begin) = methods.all[method].handler {
+        if case .streaming(let begin) = server.methods.all[method].handler {
             isStreaming = true
             let receiver = begin(self)
             // The service may already have ended the call.
@@ -384,7 +389,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         }
         held += bytes.count
         connection.heldBytes += bytes.count
-        inbound.writeBytes(bytes)
+        inbound.append(bytes)
         guard connection.heldBytes <= connection.limits.heldRequestBytesMax else {
             fail(.resourceExhausted, "too many incomplete messages on this connection")
             return

@@ -6,12 +6,14 @@ final class GRPCServerSession: HTTP2ConnectionDelegate {
     let counters: GRPCCounters
     /// Unowned, because the connection holds this object, its delegate.
     unowned(unsafe) var connection: HTTP2Connection?
-    private let fields = FieldCache()
+    let fields = FieldCache()
 
     init(server: GRPCServer, counters: GRPCCounters) {
         self.server = server
         self.counters = counters
     }
+
+    deinit { fields.deallocate() }
 
     func makeStream() -> HTTP2Stream { GRPCCall(session: self, connection: connection!) }
 
@@ -27,14 +29,6 @@ final class GRPCServerSession: HTTP2ConnectionDelegate {
         counters.connections -= 1
         if let connection { server.closed(connection) }
         fields.removeAll()
-    }
-
-    @inline(__always)
-    func meaning(of name: HTTP2Bytes, _ value: HTTP2Bytes) -> RequestField {
-        if let known = fields.find(name, value) { return known }
-        let meaning = RequestField(name, value, server)
-        fields.insert(name, value, meaning)
-        return meaning
     }
 }
 
@@ -100,7 +94,9 @@ struct RequestField {
 ///
 /// Fields in the peer's HPACK table keep their bytes from one request to the next. The cache retains the bytes, so that
 /// no other bytes can get the same identity.
-final class FieldCache {
+///
+/// Its owner must deallocate it. As a class, it would be retained and released for each field.
+struct FieldCache {
     private struct Entry {
         let name: HTTP2Bytes
         let value: HTTP2Bytes
@@ -115,33 +111,39 @@ final class FieldCache {
         entries.initialize(repeating: nil, count: Self.size)
     }
 
-    deinit {
+    func deallocate() {
         removeAll()
         entries.deallocate()
     }
 
+    /// The first of the two slots that a field may have. With only one, two fields of every fifth connection would
+    /// drive each other out in each request.
     @inline(__always)
     private static func slot(_ value: HTTP2Bytes) -> Int {
         let bits = UInt(bitPattern: Int(bitPattern: value.identity))
-        return Int((bits >> 4 ^ bits >> 10) & UInt(size - 1))
+        return Int((bits >> 4 ^ bits >> 10) & UInt(size - 2))
     }
 
     @inline(__always)
     func find(_ name: HTTP2Bytes, _ value: HTTP2Bytes) -> RequestField? {
-        guard let entry = entries[Self.slot(value)], entry.value.identity == value.identity,
-            entry.name.identity == name.identity
-        else { return nil }
-        return entry.meaning
+        let first = Self.slot(value)
+        for slot in first...first + 1 {
+            if let entry = entries[slot], entry.value.identity == value.identity, entry.name.identity == name.identity {
+                return entry.meaning
+            }
+        }
+        return nil
     }
 
     func insert(_ name: HTTP2Bytes, _ value: HTTP2Bytes, _ meaning: RequestField) {
         // Do not keep large fields: 64 of them with 64 KiB each would be too much for one connection.
         guard meaning.size <= 1024 else { return }
-        let slot = Self.slot(value)
+        let first = Self.slot(value)
         name.retain()
         value.retain()
-        release(slot)
-        entries[slot] = Entry(name: name, value: value, meaning: meaning)
+        release(first + 1)
+        entries[first + 1] = entries[first]
+        entries[first] = Entry(name: name, value: value, meaning: meaning)
     }
 
     func removeAll() {

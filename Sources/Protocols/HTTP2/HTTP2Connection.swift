@@ -246,7 +246,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         defer { isInCodec = false }
         while output.readableBytes < limits.flushBytesMax {
             switch codec.nextOutput() {
-            case .bytes(let bytes): output.writeBytes(bytes)
+            case .bytes(let bytes): output.append(bytes)
             case .none: return
             case .failed(let reason):
                 closesAfterFlush = closesAfterFlush ?? reason

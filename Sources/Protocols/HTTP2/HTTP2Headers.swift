@@ -72,5 +72,6 @@ final class HTTP2HeaderBlock: @unchecked Sendable {  // never changes after init
     }
 
     static let grpcResponse = HTTP2HeaderBlock(lasting: [(":status", "200"), ("content-type", "application/grpc")])
-    static let grpcOK = HTTP2HeaderBlock(lasting: [("grpc-status", "0"), ("grpc-message", "")])
+    /// gRPC for Go adds an empty `grpc-message`. It is optional, and would cost two per cent of a put.
+    static let grpcOK = HTTP2HeaderBlock(lasting: [("grpc-status", "0")])
 }

@@ -281,7 +281,7 @@ final class NGHTTP2Codec {
                     connection.outputIsFull = true
                     return Int32(NGHTTP2_ERR_WOULDBLOCK.rawValue)
                 }
-                connection.output.writeBytes(UnsafeRawBufferPointer(start: header, count: 9))
+                connection.output.append(UnsafeRawBufferPointer(start: header, count: 9))
                 Unmanaged<HTTP2Stream>.fromOpaque(source!.pointee.ptr)._withUnsafeGuaranteedRef { stream in
                     connection.codecSends(length, of: stream)
                 }

@@ -17,44 +17,45 @@ struct OutboundQueue {
     /// Appends the prefix of a gRPC message, then what `body` writes, and then fills in the length.
     mutating func appendMessage(writing body: (inout ByteBuffer) -> Void) -> Int {
         let prefix = tail.writerIndex
-        tail.writeInteger(0, as: UInt8.self)
-        tail.writeInteger(0, as: UInt32.self)
+        appendPrefix(0)
         body(&tail)
         // `body` must only append. If it moved the writer back, the message would be invalid.
         precondition(tail.writerIndex >= prefix + 5, "a message's encoder took back bytes that were not its own")
         let length = tail.writerIndex - prefix - 5
-        tail.setInteger(UInt32(length), at: prefix + 1)
-        count += length + 5
+        tail.withVeryUnsafeMutableBytes { Self.storePrefix(length, at: prefix, in: $0) }
+        count += length
         return length
     }
 
     mutating func appendMessage(_ message: ByteBuffer) {
-        let length = message.readableBytes
-        tail.writeInteger(0, as: UInt8.self)
-        tail.writeInteger(UInt32(length))
-        if length < Self.keptPieceBytesMin {
-            tail.writeImmutableBuffer(message)
-        } else {
-            pieces.append(tail)
-            tail = ByteBuffer()
-            pieces.append(message)
-        }
-        count += length + 5
+        appendPrefix(message.readableBytes)
+        append(message)
     }
 
     /// Appends one message that consists of several parts, and returns its length.
     mutating func appendMessage(parts: [ByteBuffer]) -> Int {
         let length = parts.reduce(0) { $0 + $1.readableBytes }
-        tail.writeInteger(0, as: UInt8.self)
-        tail.writeInteger(UInt32(length))
-        count += 5
+        appendPrefix(length)
         for part in parts { append(part) }
         return length
     }
 
+    private mutating func appendPrefix(_ length: Int) {
+        count += tail.writeWithUnsafeMutableBytes(minimumWritableBytes: 5) { memory in
+            Self.storePrefix(length, at: 0, in: memory)
+            return 5
+        }
+    }
+
+    /// Says that the message is not compressed, and how long it is.
+    private static func storePrefix(_ length: Int, at offset: Int, in memory: UnsafeMutableRawBufferPointer) {
+        memory[offset] = 0
+        memory.storeBytes(of: UInt32(length).bigEndian, toByteOffset: offset + 1, as: UInt32.self)
+    }
+
     mutating func append(_ bytes: ByteBuffer) {
         if bytes.readableBytes < Self.keptPieceBytesMin {
-            tail.writeImmutableBuffer(bytes)
+            bytes.withUnsafeReadableBytes { tail.append($0) }
         } else {
             if tail.readableBytes > 0 {
                 pieces.append(tail)
@@ -93,10 +94,16 @@ struct OutboundQueue {
 }
 
 extension ByteBuffer {
-    fileprivate mutating func move(_ length: Int, to output: inout ByteBuffer) {
-        withUnsafeReadableBytes { bytes in
-            _ = output.writeBytes(UnsafeRawBufferPointer(rebasing: bytes[..<length]))
+    /// The same as `writeBytes`, in half the instructions. Each request appends five or six times.
+    mutating func append(_ bytes: UnsafeRawBufferPointer) {
+        writeWithUnsafeMutableBytes(minimumWritableBytes: bytes.count) { memory in
+            memory.copyMemory(from: bytes)
+            return bytes.count
         }
+    }
+
+    fileprivate mutating func move(_ length: Int, to output: inout ByteBuffer) {
+        withUnsafeReadableBytes { output.append(UnsafeRawBufferPointer(rebasing: $0[..<length])) }
         moveReaderIndex(forwardBy: length)
     }
 }
