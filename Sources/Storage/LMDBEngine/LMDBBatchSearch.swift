@@ -43,17 +43,32 @@ import StorageEngine
     func values(of keys: UnsafeRawBufferPointer, keyBytes: Int) -> [UnsafeRawBufferPointer?] {
         var lanes = [Lane](repeating: Lane(page: offset(ofPage: root)), count: keys.count / keyBytes)
         var values = unsafe [UnsafeRawBufferPointer?](repeating: nil, count: lanes.count)
+        var laneSpan = lanes.mutableSpan
+        var valueSpan = unsafe values.mutableSpan
+        unsafe descend(&laneSpan, keys, keyBytes: keyBytes, &valueSpan)
+        return unsafe values
+    }
+
+    private func descend(
+        _ lanes: inout MutableSpan<Lane>, _ keys: UnsafeRawBufferPointer, keyBytes: Int,
+        _ values: inout MutableSpan<UnsafeRawBufferPointer?>
+    ) {
         var readAhead = Self.readAheadBytesMax
         func key(_ place: Int) -> UnsafeRawBufferPointer {
             unsafe UnsafeRawBufferPointer(start: keys.baseAddress! + place &* keyBytes, count: keyBytes)
         }
-        for _ in 0..<LMDBFileCheck.depthMax where lanes.contains(where: { $0.page != 0 }) {
+        for _ in 0..<LMDBFileCheck.depthMax {
+            guard lanes.indices.contains(where: { lanes[$0].page != 0 }) else { return }
+            // In a loop of its own, so that the processor translates several of these addresses at a time.
+            for place in lanes.indices { prefetch(lanes[place].page) }
             var start: Int? = Self.now
             for place in lanes.indices where lanes[place].page != 0 {
                 unsafe estimate(&lanes[place], key(place))
                 // Then the other pages are probably on the disk too, which can read them all at once.
                 if place == 3 || place == 19, let began = start, Self.now - began > Self.diskNanoseconds {
-                    for lane in lanes[(place + 1)...] where lane.page != 0 { read(ahead: lane.page, bytes: pageBytes) }
+                    for later in place + 1..<lanes.count where lanes[later].page != 0 {
+                        read(ahead: lanes[later].page, bytes: pageBytes)
+                    }
                     start = nil
                 }
             }
@@ -70,7 +85,6 @@ import StorageEngine
                 }
             }
         }
-        return unsafe values
     }
 
     private static var now: Int {
@@ -151,7 +165,6 @@ import StorageEngine
     private func child(_ place: Int, of lane: Lane) -> Lane {
         let node = node(place, in: lane.page)
         let page = offset(ofPage: UInt64(number(at: node) | number(at: node + 2) << 16 | number(at: node + 4) << 32))
-        prefetch(page)
         return Lane(
             page: page, low: place > 0 ? Double(head(place, in: lane.page)) : lane.low,
             high: place + 1 < lane.count ? Double(head(place + 1, in: lane.page)) : lane.high)

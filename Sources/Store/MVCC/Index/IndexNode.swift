@@ -62,28 +62,28 @@ final class IndexNode: Sendable {
     /// The page as it is now. While somebody holds it, the writer changes a copy.
     var page: IndexPage {
         content.withLock { content in
-            content.page.prefetch()
+            content.page.prefetch(with: prefetchMemory)
             return content.page
         }
     }
 
     /// Starts loading what a search in this node will need.
     @inline(__always)
-    func prefetch() {
-        guard !isLeaf else { return content.withLock { $0.page.prefetch() } }
-        separators.prefetch()
-        children.prefetch(bytes: 256)
+    func prefetch(with load: Prefetch) {
+        guard !isLeaf else { return content.withLock { $0.page.prefetch(with: load) } }
+        separators.prefetch(with: load)
+        children.prefetch(bytes: 256, with: load)
     }
 
-    /// Starts loading the child below which a key belongs, and returns its position.
+    /// The child below which a key belongs. It is not retained, because that would wait until it is loaded.
     @inline(__always)
-    func prefetchChild(for key: UnsafeRawBufferPointer) -> Int {
-        let place = unsafe place(of: key)
+    func child(for key: UnsafeRawBufferPointer, prefetchingWith load: Prefetch) -> Unmanaged<IndexNode> {
+        let offset = unsafe place(of: key) * MemoryLayout<IndexNode>.stride
         let address = unsafe children.withUnsafeBytes {
-            unsafe $0.load(fromByteOffset: place * MemoryLayout<IndexNode>.stride, as: UInt.self)
+            unsafe $0.load(fromByteOffset: offset, as: UnsafeRawPointer.self)
         }
-        prefetchMemory(at: address, bytes: 160)
-        return place
+        load(UInt(bitPattern: address), 160)
+        return unsafe .fromOpaque(address)
     }
 
     /// The position of the child below which a key belongs.

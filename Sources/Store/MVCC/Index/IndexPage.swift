@@ -62,19 +62,20 @@ struct IndexPage: Sendable {
 
     /// Starts loading what a search will need, so that it waits for the memory once, and not for each array.
     @inline(__always)
-    func prefetch() {
-        keys.prefetch()
-        ends.prefetch(bytes: 128)
-        attributes.prefetch(bytes: 0)
-        changes.prefetch(bytes: 0)
+    func prefetch(with load: Prefetch) {
+        keys.prefetch(with: load)
+        ends.prefetch(bytes: 128, with: load)
+        attributes.prefetch(bytes: 0, with: load)
+        changes.prefetch(bytes: 0, with: load)
     }
 
     /// Starts loading what a put of this key will read and move.
-    func prefetch(_ key: UnsafeRawBufferPointer) {
+    @inline(__always)
+    func prefetch(_ key: UnsafeRawBufferPointer, with load: Prefetch) {
         let (place, isKnown) = unsafe keys.search(key)
         guard isKnown else { return }
-        attributes.prefetch(place..<place + 1)
-        changes.prefetch((Int(ends[place]) - 1..<changes.count).prefix(48))
+        attributes.prefetch(place..<place + 1, with: load)
+        changes.prefetch((Int(ends[place]) - 1..<changes.count).prefix(48), with: load)
     }
 
     /// The positions in ``changes`` of a key's changes up to a revision.

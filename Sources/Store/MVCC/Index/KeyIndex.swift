@@ -1,3 +1,4 @@
+internal import ByteCodec
 internal import Synchronization
 
 /// The sizes of the index's parts. They have no effect on answers.
@@ -43,8 +44,8 @@ struct KeyIndex: Sendable {
     private func leaf(for key: UnsafeRawBufferPointer) -> IndexNode {
         var node = root
         while !node.isLeaf {
-            node = unsafe node.children[node.prefetchChild(for: key)]
-            node.prefetch()
+            node = unsafe node.child(for: key, prefetchingWith: prefetchMemory).takeUnretainedValue()
+            node.prefetch(with: prefetchMemory)
         }
         return node
     }
@@ -120,11 +121,12 @@ struct KeyIndex: Sendable {
     ///
     /// In a large index, a search waits for the memory five times in a row. Here many keys go down the tree side by
     /// side, so their waits overlap.
-    struct Lookahead: Sendable {
+    @safe struct Lookahead: Sendable {
         private var keyBytes: [UInt8] = []
         private var keyPlaces: [Range<Int>] = []
-        /// The last one is for the next key. They are the index's leaves as long as it has this root.
-        private var leaves: [IndexNode] = []
+        /// The last one is for the next key. `root` keeps them alive, and they are the index's leaves as long as it has
+        /// this root.
+        private var leaves: [Unmanaged<IndexNode>] = unsafe []
         private var root: IndexNode?
 
         mutating func add(_ key: UnsafeRawBufferPointer) {
@@ -133,53 +135,65 @@ struct KeyIndex: Sendable {
         }
 
         mutating func search(in index: KeyIndex) {
-            leaves = unsafe descend(in: index) { _, page, key in unsafe page.prefetch(key) }.reversed()
-            root = leaves.isEmpty ? nil : index.root
+            unsafe descend(in: index) { _, page, key, memory in
+                unsafe page.prefetch(key) { memory.add($0, bytes: $1) }
+            }
         }
 
         /// For each key, the version that it has at its own revision.
         mutating func versions(at revisions: [Int64], in index: KeyIndex) -> [IndexedVersion?] {
-            var versions: [IndexedVersion?] = []
-            versions.reserveCapacity(revisions.count)
-            _ = unsafe descend(in: index) { lane, page, key in
+            var versions = [IndexedVersion?](repeating: nil, count: revisions.count)
+            unsafe descend(in: index) { lane, page, key, _ in
                 let (place, isKnown) = unsafe page.keys.search(key)
-                versions.append(isKnown ? page.version(place, at: revisions[lane]) : nil)
+                if isKnown { versions[lane] = page.version(place, at: revisions[lane]) }
             }
             return versions
         }
 
         /// Calls `body` with each key's page, under its lock, and forgets the keys.
-        /// - Returns: their leaves.
         @inline(__always)
         private mutating func descend(
-            in index: KeyIndex, _ body: (_ lane: Int, IndexPage, _ key: UnsafeRawBufferPointer) -> Void
-        ) -> [IndexNode] {
-            var nodes = [IndexNode](repeating: index.root, count: keyPlaces.count)
-            var places = [Int](repeating: 0, count: nodes.count)
+            in index: KeyIndex,
+            _ body: (_ lane: Int, IndexPage, _ key: UnsafeRawBufferPointer, inout PrefetchList) -> Void
+        ) {
+            root = keyPlaces.isEmpty ? nil : index.root
+            var nodes = unsafe [Unmanaged<IndexNode>](repeating: .passUnretained(index.root), count: keyPlaces.count)
+            var memory = PrefetchList(capacity: 5 * keyPlaces.count)
             unsafe keyBytes.withUnsafeBytes { [keyPlaces] bytes in
                 func key(_ lane: Int) -> UnsafeRawBufferPointer {
                     unsafe UnsafeRawBufferPointer(rebasing: bytes[keyPlaces[lane]])
                 }
-                while nodes.contains(where: { !$0.isLeaf }) {
-                    for lane in nodes.indices where !nodes[lane].isLeaf {
-                        places[lane] = unsafe nodes[lane].prefetchChild(for: key(lane))
+                while unsafe nodes.contains(where: { unsafe !$0._withUnsafeGuaranteedRef { $0.isLeaf } }) {
+                    for lane in keyPlaces.indices {
+                        let node = unsafe nodes[lane]
+                        unsafe nodes[lane] = unsafe node._withUnsafeGuaranteedRef {
+                            unsafe $0.isLeaf ? node : $0.child(for: key(lane)) { memory.add($0, bytes: $1) }
+                        }
                     }
-                    for lane in nodes.indices where !nodes[lane].isLeaf {
-                        nodes[lane] = nodes[lane].children[places[lane]]
-                        nodes[lane].prefetch()
+                    memory.prefetch()
+                    for lane in keyPlaces.indices {
+                        unsafe nodes[lane]._withUnsafeGuaranteedRef { $0.prefetch { memory.add($0, bytes: $1) } }
+                    }
+                    memory.prefetch()
+                }
+                for lane in keyPlaces.indices {
+                    unsafe nodes[lane]._withUnsafeGuaranteedRef { leaf in
+                        leaf.content.withLock { unsafe body(lane, $0.page, key(lane), &memory) }
                     }
                 }
-                for lane in nodes.indices { nodes[lane].content.withLock { unsafe body(lane, $0.page, key(lane)) } }
+                memory.prefetch()
             }
+            unsafe leaves = unsafe nodes.reversed()
             keyBytes.removeAll(keepingCapacity: keyBytes.count < 64 << 10)
             keyPlaces.removeAll(keepingCapacity: true)
-            return nodes
         }
 
         /// The same as the index would answer. A key that is not the expected one costs a search of its own.
         mutating func liveKey(_ key: UnsafeRawBufferPointer, in index: KeyIndex) -> LiveKey? {
-            defer { if leaves.isEmpty { root = nil } }
-            if let leaf = leaves.popLast(), root === index.root, let live = unsafe KeyIndex.liveKey(key, in: leaf) {
+            defer { if unsafe leaves.isEmpty { root = nil } }
+            if let leaf = unsafe leaves.popLast(), root === index.root,
+                let live = unsafe KeyIndex.liveKey(key, in: leaf.takeUnretainedValue())
+            {
                 return live
             }
             return unsafe index.liveKey(key)

@@ -50,9 +50,9 @@ struct SortedKeys: Sendable {
     }
 
     @inline(__always)
-    func prefetch() {
-        bytes.prefetch(bytes: 96)
-        rests.prefetch(bytes: 256)
+    func prefetch(with load: Prefetch) {
+        bytes.prefetch(bytes: 96, with: load)
+        rests.prefetch(bytes: 256, with: load)
     }
 
     /// Finds the first key that is not less than `key`.
@@ -172,22 +172,24 @@ struct SortedKeys: Sendable {
     }
 }
 
+/// Starts loading a piece of memory, at once or with others.
+typealias Prefetch = (_ address: UInt, _ bytes: Int) -> Void
+
 extension Array {
     /// Starts loading the array's count, which lies before its elements, and their first bytes.
     @inline(__always)
-    func prefetch(bytes: Int) {
+    func prefetch(bytes: Int, with load: Prefetch) {
         let headerBytes = 32
         unsafe withUnsafeBufferPointer {
-            prefetchMemory(at: UInt(bitPattern: $0.baseAddress) &- UInt(headerBytes), bytes: headerBytes + bytes)
+            load(UInt(bitPattern: $0.baseAddress) &- UInt(headerBytes), headerBytes + bytes)
         }
     }
 
     @inline(__always)
-    func prefetch(_ places: Range<Int>) {
+    func prefetch(_ places: Range<Int>, with load: Prefetch) {
         let stride = MemoryLayout<Element>.stride
         unsafe withUnsafeBufferPointer {
-            prefetchMemory(
-                at: UInt(bitPattern: $0.baseAddress) &+ UInt(places.lowerBound * stride), bytes: places.count * stride)
+            load(UInt(bitPattern: $0.baseAddress) &+ UInt(places.lowerBound * stride), places.count * stride)
         }
     }
 
