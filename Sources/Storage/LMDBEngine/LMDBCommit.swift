@@ -34,11 +34,21 @@ import StorageEngine
         isOpen = false
         let id = unsafe Int(mdb_txn_id(transaction))
         if longRowsChanged { environment.willCommit(longRows, transaction: id) }
+        let end = environment.usedEnd
         let code = unsafe mdb_txn_commit(transaction)
         if longRowsChanged { environment.didCommit(transaction: id, succeeded: code == MDB_SUCCESS) }
         // LMDB reports a partial write, which happens on a full disk, as `EIO`.
         if code == EIO, environment.diskIsFull { throw .full("\(environment.path): a commit: the disk is full") }
         try LMDBFailure.check(code, "\(environment.path): a commit")
+        mapNewPages(from: end)
+    }
+
+    /// New versions are read soon, as the previous values of watchers. If their pages are mapped, that needs no page
+    /// fault on an event loop, and a system that reclaims idle cache early leaves them alone. Reused pages are mapped
+    /// already, unless the process has started since. Linux before 5.14 refuses the advice, which does no harm.
+    private func mapNewPages(from start: UInt) {
+        let populateRead: Int32 = 22
+        _ = unsafe madvise(UnsafeMutableRawPointer(bitPattern: start), Int(environment.usedEnd - start), populateRead)
     }
 
     private mutating func write(_ table: Table, _ overlay: TreeSet) throws(EngineError) {
