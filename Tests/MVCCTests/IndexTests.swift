@@ -115,6 +115,23 @@ import Testing
         #expect(member.rows(.versions) <= 1_500)
     }
 
+    @Test func `a compaction slows down while clients write, and ends all the same`() throws {
+        func calls(writing: Bool) throws -> Int {
+            var member = try Member(limits: .standard)
+            let puts = Transaction(success: (0..<500).map { .put(PutOperation(key: bytes("k\($0)"), value: [])) })
+            for _ in 0..<80 { _ = try member.apply(.transaction(puts)) }
+            _ = try member.apply(.compact(Compaction(revision: member.state.revision)))
+            var calls = 0
+            while try !member.state.keepHouse() {
+                calls += 1
+                if writing, calls.isMultiple(of: 10) { _ = try member.apply(put("other")) }
+            }
+            return calls
+        }
+        let (quiet, busy) = (try calls(writing: false), try calls(writing: true))
+        #expect((2 * quiet...4 * quiet).contains(busy))
+    }
+
     @Test func `other threads read views while the index changes in place`() throws {
         var member = try Member()
         for number in 0..<40 { _ = try member.apply(put("k\(number * 7 % 100)")) }

@@ -212,6 +212,7 @@ extension State {
         unsafe index.add(key, change, record.attributes, over: live)
         row.checkpoint.laterChanges += 1
         housekeeping.owedChanges += 1
+        housekeeping.quietCalls = 0
         let name = author.name
         unsafe name.withUnsafeBytes { author in
             let listed = unsafe RevisionRow(change: change, attributes: record.attributes, author: author, key: key)

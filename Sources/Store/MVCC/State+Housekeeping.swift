@@ -8,12 +8,16 @@ struct Housekeeping {
     var removal: Removal?
     /// Changes that were written, and for which no step was taken yet.
     var owedChanges = 0
+    /// How often ``State/keepHouse()`` was called since the last change.
+    var quietCalls = 0
 
     /// A step takes about a tenth of a millisecond.
     static let rowsPerStep = 128
     /// A step for so many changes keeps up with the checkpoints and removals that they cause.
     static let changesPerStep = 48
     static let stepsAtOnceMax = 32
+    /// After so many calls without a change, no client seems to be writing.
+    static let quietCallsMin = 100
 
     /// Removes what a compaction does not keep: first from the index, and then the rows that the index no longer has.
     /// Rows go in their own order, so each page of the engine is written once, and no put outlasts its deletion.
@@ -31,16 +35,20 @@ extension State {
     /// Whether compacted rows are still to be removed.
     package var needsCompaction: Bool { row.finishedCompactRevision < row.compactRevision }
 
-    /// Takes a step, and more in proportion to the changes since the last call.
+    private var isHouseKept: Bool { !needsCompaction && !needsCheckpoint && housekeeping.stalePiece == nil }
+
+    /// Takes steps in proportion to the changes since the last call, and one more. While clients write, only every
+    /// fourth call takes that one: the engine needs several times as long for a step's rows, and delays the clients.
     /// - Returns: true if there is nothing left to do.
     package mutating func keepHouse() throws(StateError) -> Bool {
-        let owed = min(housekeeping.owedChanges / Housekeeping.changesPerStep, Housekeeping.stepsAtOnceMax)
-        housekeeping.owedChanges -= owed * Housekeeping.changesPerStep
-        for _ in 0...owed where try housekeepingStep(maxRows: Housekeeping.rowsPerStep) {
-            housekeeping.owedChanges = 0
-            return true
-        }
-        return false
+        housekeeping.quietCalls += 1
+        let isQuiet = housekeeping.quietCalls > Housekeeping.quietCallsMin
+        housekeeping.owedChanges += Housekeeping.changesPerStep / (isQuiet ? 1 : 4)
+        let steps = min(housekeeping.owedChanges / Housekeeping.changesPerStep, Housekeeping.stepsAtOnceMax)
+        housekeeping.owedChanges -= steps * Housekeeping.changesPerStep
+        for _ in 0..<steps where !isHouseKept { _ = try housekeepingStep(maxRows: Housekeeping.rowsPerStep) }
+        if isHouseKept { housekeeping.owedChanges = 0 }
+        return isHouseKept
     }
 
     /// Does a small part of a checkpoint of the index, or of a compaction. Its writes go to the engine in the same
@@ -69,7 +77,7 @@ extension State {
             failure = error
             throw error
         }
-        return !needsCompaction && !needsCheckpoint && housekeeping.stalePiece == nil
+        return isHouseKept
     }
 
     // MARK: Checkpoints
