@@ -181,7 +181,25 @@ package struct DataDirectory: Sendable {
     private func openStateIfAny() throws -> KeyValueMachine? {
         if let cause = Restart.cause, cause.verdict == .damaged { throw EngineError.corrupt(cause.reason) }
         guard try engines.holdsState() else { return nil }
+        let reading = readLogAhead()
+        defer { reading.stop() }
         return try Restart.whileVerifying { try KeyValueMachine(engines: engines, isSuspect: Restart.cause != nil) }
+    }
+
+    /// Loading the index keeps one processor busy. Meanwhile the disk brings the log, which is read next, into the
+    /// system's cache. Whatever fails here will fail again then.
+    private func readLogAhead() -> BackgroundThread {
+        BackgroundThread(name: "read-ahead") { [fileSystem, logDirectory] thread in
+            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 64)
+            defer { buffer.deallocate() }
+            for name in (try? fileSystem.list(logDirectory)) ?? [] where name.hasSuffix(".wal") {
+                guard let file = try? fileSystem.open("\(logDirectory)/\(name)", .read) else { return }
+                var offset = 0
+                while thread.sleep(for: .zero), let count = try? file.read(into: buffer, at: offset), count > 0 {
+                    offset += count
+                }
+            }
+        }
     }
 
     /// Makes the first state of a new cluster, in an empty directory.

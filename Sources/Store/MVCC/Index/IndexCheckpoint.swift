@@ -38,9 +38,10 @@ struct IndexCheckpoint: Equatable {
         var decoder = Decoder(builder: KeyIndex.Builder(limits: limits))
         let pieces = view.makeCursor(.meta)
         for number in 0..<pieceCount {
-            guard unsafe rowKey(ofPiece: number).withUnsafeBytes({ unsafe pieces.find($0) }) else {
-                throw .corrupt("meta: piece \(number) of the index is missing")
+            let isThere = unsafe rowKey(ofPiece: number).withUnsafeBytes { key in
+                unsafe (number == 0 ? pieces.seek(key) : pieces.next()) && haveEqualBytes(pieces.key, key)
             }
+            guard isThere else { throw .corrupt("meta: piece \(number) of the index is missing") }
             let content = try unsafe Self.content(ofPiece: pieces.key, pieces.value)
             do throws(DecodingError) {
                 try unsafe decoder.read(content)
