@@ -167,6 +167,7 @@ struct slot {
     bool mustRepeat, ready, malformed;
     uint64_t number;  // among all slots of its role
     uint64_t key, nextKey, startedAt, resumeAt;
+    int64_t compared;  // the mod revision that the transaction in flight expects
     uint64_t prepared;  // requests that succeeded in the set-up of kubernetes or idle
     bool counted;       // of page and list: the message with the count has come
 
@@ -404,7 +405,7 @@ static size_t put_put_request(struct slot *s, uint8_t *message, const char *key,
         valueSize = write_pod((char *)w->valueBytes, s->key, options.podVersion);
         w->tally.podBytes += keySize + valueSize;
     } else if (options.operation == opKubernetes) {
-        struct note note = {s->key, w->now, modRevisions[s->key]};
+        struct note note = {s->key, w->now, s->compared};
         memcpy(w->valueBytes, &note, sizeof note);
     } else {
         // Every value differs, as values do: the first bytes count up.
@@ -442,7 +443,8 @@ static size_t put_txn(struct slot *s, uint8_t *message, const char *key, size_t 
     if (s->operation == opTxnPut) {
         size += put_integer(compare, 2, 2);  // the mod revision is equal
         size += put_bytes(compare + size, 3, key, keySize);
-        size += put_integer(compare + size, 6, (uint64_t)modRevisions[s->key]);
+        s->compared = modRevisions[s->key];
+        size += put_integer(compare + size, 6, (uint64_t)s->compared);
     } else {
         size += put_integer(compare, 1, 1);  // the version is greater than 0
         size += put_bytes(compare + size, 3, key, keySize);
@@ -462,10 +464,9 @@ static size_t put_txn(struct slot *s, uint8_t *message, const char *key, size_t 
 static uint64_t choose_key(struct slot *s) {
     struct worker *w = s->link->worker;
     if (options.operation == opKubernetes) {
-        // The key is drawn one request early, so that the generator does not wait for the memory of its revision.
+        // The key is drawn one request early, so that its revision can be loaded when the answer comes.
         uint64_t key = s->ready ? s->nextKey : s->number + client_count() * s->prepared;
         s->nextKey = s->number + client_count() * random_below(w, own_keys(s));
-        __builtin_prefetch(&modRevisions[s->nextKey]);
         return key;
     }
     if (s->operation == opTxnPut) return s->number + client_count() * random_below(w, txnKeysEach);
@@ -700,14 +701,14 @@ static bool check_txn(struct slot *s, struct reader r) {
         return puts == succeeded && ranges == !succeeded && modRevisions[s->key] != 0;
     }
     if (succeeded) {
-        if (modRevisions[s->key] == 0 || revision <= modRevisions[s->key] || puts != 1 || ranges != 0) return false;
+        if (s->compared == 0 || revision <= s->compared || puts != 1 || ranges != 0) return false;
         saw_revision(&s->link->worker->tally, revision);
         s->link->worker->tally.puts++;
         modRevisions[s->key] = revision;
         return true;
     }
     // The first time only: what is there is not known before.
-    if (modRevisions[s->key] != 0 || puts != 0 || ranges != 1) return false;
+    if (s->compared != 0 || puts != 0 || ranges != 1) return false;
     modRevisions[s->key] = found[0];
     return found[0] != 0;
 }
@@ -950,6 +951,7 @@ static void walk_scan(struct slot *s, const uint8_t *p, size_t count) {
 static void on_data(struct connection *c, struct stream *stream, const uint8_t *p, size_t count) {
     (void)c;
     struct slot *s = (struct slot *)stream;
+    if (options.operation == opKubernetes) __builtin_prefetch(&modRevisions[s->nextKey]);
     while (count > 0 && s->stream.id != 0) {
         if (s->prefixCount < 5) {
             s->prefix[s->prefixCount++] = *p++;
