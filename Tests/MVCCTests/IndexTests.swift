@@ -115,12 +115,14 @@ import Testing
         #expect(member.rows(.versions) <= 1_500)
     }
 
-    @Test func `a compaction slows down while clients write, and ends all the same`() throws {
-        func calls(writing: Bool) throws -> Int {
+    @Test func `only a long compaction slows down while clients write`() throws {
+        func calls(writing: Bool, isLong: Bool) throws -> Int {
             var member = try Member(limits: .standard)
             let puts = Transaction(success: (0..<500).map { .put(PutOperation(key: bytes("k\($0)"), value: [])) })
             for _ in 0..<80 { _ = try member.apply(.transaction(puts)) }
+            #expect(try member.state.keepHouse())
             _ = try member.apply(.compact(Compaction(revision: member.state.revision)))
+            if isLong { member.state.housekeeping.calls = Housekeeping.shortCallsMax }
             var calls = 0
             while try !member.state.keepHouse() {
                 calls += 1
@@ -128,8 +130,9 @@ import Testing
             }
             return calls
         }
-        let (quiet, busy) = (try calls(writing: false), try calls(writing: true))
-        #expect((2 * quiet...4 * quiet).contains(busy))
+        let short = try calls(writing: true, isLong: false)
+        #expect((3 * short...5 * short).contains(try calls(writing: true, isLong: true)))
+        #expect(try calls(writing: false, isLong: true) < 2 * short)
     }
 
     @Test func `other threads read views while the index changes in place`() throws {

@@ -8,8 +8,9 @@ struct Housekeeping {
     var removal: Removal?
     /// Changes that were written, and for which no step was taken yet.
     var owedChanges = 0
-    /// How often ``State/keepHouse()`` was called since the last change.
+    /// How often ``State/keepHouse()`` was called since the last change, and since there was nothing left to do.
     var quietCalls = 0
+    var calls = 0
 
     /// A step takes about a tenth of a millisecond.
     static let rowsPerStep = 128
@@ -18,6 +19,8 @@ struct Housekeeping {
     static let stepsAtOnceMax = 32
     /// After so many calls without a change, no client seems to be writing.
     static let quietCallsMin = 100
+    /// So many calls take about four seconds. Shorter work is not slowed, because `etcdctl` waits for only five.
+    static let shortCallsMax = 3_000
 
     /// Removes what a compaction does not keep: first from the index, and then the rows that the index no longer has.
     /// Rows go in their own order, so each page of the engine is written once, and no put outlasts its deletion.
@@ -37,17 +40,19 @@ extension State {
 
     private var isHouseKept: Bool { !needsCompaction && !needsCheckpoint && housekeeping.stalePiece == nil }
 
-    /// Takes steps in proportion to the changes since the last call, and one more. While clients write, only every
-    /// fourth call takes that one: the engine needs several times as long for a step's rows, and delays the clients.
+    /// Takes steps in proportion to the changes since the last call, and one more. In long work while clients write,
+    /// only every fourth call takes that one: the engine needs several times as long for its rows, and delays clients.
     /// - Returns: true if there is nothing left to do.
     package mutating func keepHouse() throws(StateError) -> Bool {
         housekeeping.quietCalls += 1
-        let isQuiet = housekeeping.quietCalls > Housekeeping.quietCallsMin
-        housekeeping.owedChanges += Housekeeping.changesPerStep / (isQuiet ? 1 : 4)
+        housekeeping.calls += 1
+        let isSlowed =
+            housekeeping.calls > Housekeeping.shortCallsMax && housekeeping.quietCalls <= Housekeeping.quietCallsMin
+        housekeeping.owedChanges += Housekeeping.changesPerStep / (isSlowed ? 4 : 1)
         let steps = min(housekeeping.owedChanges / Housekeeping.changesPerStep, Housekeeping.stepsAtOnceMax)
         housekeeping.owedChanges -= steps * Housekeeping.changesPerStep
         for _ in 0..<steps where !isHouseKept { _ = try housekeepingStep(maxRows: Housekeeping.rowsPerStep) }
-        if isHouseKept { housekeeping.owedChanges = 0 }
+        if isHouseKept { (housekeeping.owedChanges, housekeeping.calls) = (0, 0) }
         return isHouseKept
     }
 
