@@ -46,9 +46,9 @@ public struct WireWriter: WireOutput {
     }
 
     @inlinable @inline(__always) public mutating func append(raw: UnsafeRawBufferPointer) {
-        guard let source = raw.baseAddress, let start = memory.baseAddress else { return }
         let (place, end) = (position, position + raw.count)
         precondition(end <= memory.count, "a message is longer than it said")
+        guard let source = raw.baseAddress, let start = memory.baseAddress else { return }
         position = end
         (start + place).copyMemory(from: source, byteCount: raw.count)
     }
