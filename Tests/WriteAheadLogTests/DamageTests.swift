@@ -245,12 +245,12 @@ import WriteAheadLog
         let disk = SimulatedDisk(seed: 1)
         _ = try writtenLog(disk, batches: 2)
         disk.replaceBytes(of: segmentPath(1)) { bytes in
-            bytes[8] = 2
+            bytes[8] = 3
             bytes.replaceSubrange(12..<16, with: [0, 0, 0, 0])
             let checksum = CRC32C.checksum(Array(bytes[..<4096]))
             bytes.replaceSubrange(12..<16, with: (0..<4).map { UInt8(truncatingIfNeeded: checksum >> ($0 * 8)) })
         }
-        #expect(failure(disk) == .unsupportedVersion(segment: 1, version: 2))
+        #expect(failure(disk) == .unsupportedVersion(segment: 1, version: 3))
     }
 
     @Test func `the salt may change from one open to the next`() throws {

@@ -46,7 +46,7 @@ import WriteAheadLog
             options.runInBackground = { piece in work.withLock { $0.append(piece) } }
             var kept: [Kept] = []
             var log = try openLog(POSIXFileSystem(), options, directory: directory, into: &kept)
-            while log.segments.count < 3 { try log.keep(1, payload(1, 300), in: &kept) }
+            while log.segments.count < 4 { try log.keep(1, payload(1, 300), in: &kept) }
             try log.synchronize()
             func removedButOpen() throws -> Int {
                 try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count { name in
@@ -56,6 +56,7 @@ import WriteAheadLog
                 }
             }
             try log.cut(before: kept[kept.count - 1].location)
+            // The third one is kept for reuse.
             #expect(try removedButOpen() == 2)
             for piece in work.withLock({ $0 }) { piece() }
             #expect(try removedButOpen() == 0)

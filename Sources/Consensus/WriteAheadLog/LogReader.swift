@@ -7,7 +7,7 @@ package final class LogReader: Sendable {
     private struct State {
         var firstSegment: UInt64
         /// The seed for the record checksums of each segment, beginning with the first segment.
-        var seeds: [UInt32] = []
+        var seeds: [Seed] = []
         var lastSegment: UInt64
         /// The end of the durable part of the last segment.
         var durableEnd = 0
@@ -32,6 +32,15 @@ package final class LogReader: Sendable {
 
     /// Reads the record at `location` and verifies its checksums.
     package func read(at location: RecordLocation) throws(WALError) -> (kind: RecordKind, payload: [UInt8]) {
+        do {
+            return try load(location)
+        } catch {
+            // If the segment was removed after the lookup, its file is gone or holds another segment.
+            throw location.segment < firstSegment ? .notFound(location) : error
+        }
+    }
+
+    private func load(_ location: RecordLocation) throws(WALError) -> (kind: RecordKind, payload: [UInt8]) {
         guard let place = state.withLock({ Self.find(location, in: $0) }) else { throw .notFound(location) }
         let segment = location.segment
         let offset = Int(location.offset)
@@ -43,8 +52,6 @@ package final class LogReader: Sendable {
             let file = if let file = place.file { file } else { try open(segment) }
             got = unsafe try file.read(into: record, at: offset)
         } catch {
-            // The segment was removed after the lookup and before the file was opened.
-            if segment < firstSegment { throw .notFound(location) }
             throw .io(error)
         }
         guard got == count else {
@@ -66,7 +73,7 @@ package final class LogReader: Sendable {
         }
     }
 
-    private static func find(_ location: RecordLocation, in state: State) -> (seed: UInt32, file: (any File)?)? {
+    private static func find(_ location: RecordLocation, in state: State) -> (seed: Seed, file: (any File)?)? {
         guard (state.firstSegment...max(state.firstSegment, state.lastSegment)).contains(location.segment) else {
             return nil
         }
@@ -78,7 +85,7 @@ package final class LogReader: Sendable {
     }
 
     private static func decode(
-        _ record: UnsafeRawBufferPointer, _ seed: UInt32, _ location: RecordLocation
+        _ record: UnsafeRawBufferPointer, _ seed: Seed, _ location: RecordLocation
     ) throws(WALError) -> (kind: RecordKind, payload: [UInt8]) {
         func corrupt(_ reason: String) -> WALError {
             .corrupt(segment: location.segment, offset: Int(location.offset), reason: reason)
@@ -113,7 +120,7 @@ package final class LogReader: Sendable {
 
     // MARK: Updates from the log
 
-    func add(segment: UInt64, seed: UInt32) {
+    func add(segment: UInt64, seed: Seed) {
         state.withLock { state in
             precondition(segment == state.lastSegment + 1, "segment \(segment) after \(state.lastSegment)")
             state.seeds.append(seed)

@@ -18,23 +18,28 @@ enum Recovery {
     struct Found {
         var report: OpenReport
         var position: WriteAheadLog.Position
-        var seeds: [UInt32]
+        var seeds: [Seed]
         var file: any File
         var fileBytes: Int
+        var isReused: Bool
     }
 
     /// The end of the valid records of a segment, and why they end there.
     private struct Scan {
         var position: WriteAheadLog.Position
+        let isReused: Bool
         var records = 0
         var bytes = 0
         /// Why the next bytes are not a valid record.
         var reason = ""
+
+        /// Only zeros may lie between the records and this offset; nil if that holds for the rest of the file.
+        var zerosEnd: Int? { isReused ? SegmentFormat.zerosEnd(after: position.offset) : nil }
     }
 
     /// What follows the valid records.
     private struct Tail {
-        /// The position after the last byte that is not zero.
+        /// The position after the last byte that should be zero and is not, or after the last record of this segment.
         var end: Int
         /// The offset of a header which proves that the damage is older than the last batch.
         var laterBatch: Int?
@@ -73,7 +78,7 @@ enum Recovery {
         }
 
         // Check all headers before the first record, so that nothing from another member's log is replayed.
-        var headers: [(header: SegmentHeader, checksum: UInt32)] = []
+        var headers: [(header: SegmentHeader, seed: Seed)] = []
         for sequence in sequences {
             var window = try open(sequence, .read)
             headers.append(try header(of: sequence, &window, identity: options.identity))
@@ -91,7 +96,7 @@ enum Recovery {
         let last = sequences[sequences.count - 1]
         var window = try open(last, .readWrite)
         let scan = unsafe try self.replay(last, headers[headers.count - 1], &window, replay)
-        let tail = try tail(&window, from: scan.position.offset, seed: scan.position.seed)
+        let tail = try tail(&window, after: scan)
         if let proof = tail.laterBatch {
             let reason = "\(scan.reason); a later batch has a record at \(proof)"
             throw .corrupt(segment: last, offset: scan.position.offset, reason: reason)
@@ -99,7 +104,7 @@ enum Recovery {
         let mark = options.trustsMark ? DurableMark.read(in: directory, fileSystem) : nil
         try mark?.check(end: scan.position, reason: scan.reason)
         do throws(FileError) {
-            try settle(window.file, scan.position, tailEnd: tail.end)
+            try settle(window.file, scan.position, tailEnd: max(tail.end, scan.zerosEnd ?? 0))
             try fileSystem.synchronizeDirectory(directory)
         } catch {
             throw .io(error)
@@ -111,8 +116,8 @@ enum Recovery {
         report.tornTailBytesCut = tail.end - scan.position.offset
         report.wasSealed = scan.position.lastIsSeal
         return Found(
-            report: report, position: scan.position, seeds: headers.map(\.checksum), file: window.file,
-            fileBytes: window.size)
+            report: report, position: scan.position, seeds: headers.map(\.seed), file: window.file,
+            fileBytes: window.size, isReused: scan.isReused)
     }
 
     /// Verifies one segment of an open log.
@@ -170,7 +175,7 @@ enum Recovery {
 
     private static func header(
         of sequence: UInt64, _ window: inout SegmentWindow, identity: [UInt8]?
-    ) throws(WALError) -> (header: SegmentHeader, checksum: UInt32) {
+    ) throws(WALError) -> (header: SegmentHeader, seed: Seed) {
         func corrupt(_ offset: Int, _ reason: String) -> WALError {
             .corrupt(segment: sequence, offset: offset, reason: reason)
         }
@@ -178,7 +183,7 @@ enum Recovery {
         guard let block = unsafe try window.bytes(at: 0, count: SegmentFormat.headerBytes) else {
             throw corrupt(window.size, "the segment ends inside its header")
         }
-        let (header, checksum) = unsafe try SegmentHeader.decode(block, segment: sequence)
+        let (header, seed) = unsafe try SegmentHeader.decode(block, segment: sequence)
         if let identity, header.identity != identity {
             throw .foreign(segment: sequence, expected: identity, found: header.identity)
         }
@@ -186,26 +191,27 @@ enum Recovery {
         guard UInt64(window.size) >= header.allocatedBytes else {
             throw corrupt(window.size, "the segment was \(header.allocatedBytes) bytes long and is \(window.size)")
         }
-        return (header, checksum)
+        return (header, seed)
     }
 
     /// Passes the valid records of a segment to `replay`.
     private static func replay(
-        _ sequence: UInt64, _ header: (header: SegmentHeader, checksum: UInt32), _ window: inout SegmentWindow,
+        _ sequence: UInt64, _ header: (header: SegmentHeader, seed: Seed), _ window: inout SegmentWindow,
         _ replay: Replay
     ) throws(WALError) -> Scan {
         let headerBytes = SegmentFormat.recordHeaderBytes
         var scan = Scan(
             position: WriteAheadLog.Position(
                 segment: sequence, offset: SegmentFormat.headerBytes, chain: header.header.chain,
-                seed: header.checksum, batchStart: -1, holdsRecords: false))
+                seed: header.seed, batchStart: -1, holdsRecords: false),
+            isReused: header.header.isReused)
         while true {
             let offset = scan.position.offset
             guard let prefix = unsafe try window.bytes(at: offset, count: headerBytes) else {
                 scan.reason = "the segment ends inside a record's header"
                 return scan
             }
-            guard let (record, checksum) = unsafe RecordHeader.decode(prefix, seed: header.checksum) else {
+            guard let (record, checksum) = unsafe RecordHeader.decode(prefix, seed: header.seed) else {
                 scan.reason = "no record, or one whose header does not match its checksum"
                 return scan
             }
@@ -253,7 +259,7 @@ enum Recovery {
         _ sequence: UInt64, _ scan: Scan, _ window: inout SegmentWindow, next: SegmentHeader
     ) throws(WALError) {
         let end = scan.position.offset
-        if try tail(&window, from: end, seed: scan.position.seed).end > end {
+        if try tail(&window, after: scan).end > end {
             throw .corrupt(segment: sequence, offset: end, reason: scan.reason)
         }
         guard next.chain == scan.position.chain else {
@@ -265,10 +271,10 @@ enum Recovery {
     /// Searches the bytes after the valid records once, from front to back.
     ///
     /// A header may begin at every eighth byte. Only headers are checked, not payloads, so the time depends only on the
-    /// number of bytes and not on the lengths in damaged headers.
-    private static func tail(
-        _ window: inout SegmentWindow, from damage: Int, seed: UInt32
-    ) throws(WALError) -> Tail {
+    /// number of bytes and not on the lengths in damaged headers. The old headers in a reused file have another seed.
+    private static func tail(_ window: inout SegmentWindow, after scan: Scan) throws(WALError) -> Tail {
+        let (damage, seed) = (scan.position.offset, scan.position.seed)
+        let zerosEnd = scan.zerosEnd ?? window.size
         let headerBytes = SegmentFormat.recordHeaderBytes
         let blockBytes = 4096
         var tail = Tail(end: damage)
@@ -280,12 +286,17 @@ enum Recovery {
                 let blockEnd = min(block + blockBytes, slice.count)
                 let bytes = unsafe UnsafeRawBufferPointer(rebasing: slice[block..<blockEnd])
                 // A block of zeros contains no header, because a header has a mark that is not zero.
-                if let last = unsafe bytes.lastNonZero {
-                    tail.end = max(tail.end, offset + block + last + 1)
+                if unsafe bytes.lastNonZero != nil {
+                    let zeros = unsafe UnsafeRawBufferPointer(rebasing: bytes.prefix(max(0, zerosEnd - offset - block)))
+                    if let last = unsafe zeros.lastNonZero { tail.end = max(tail.end, offset + block + last + 1) }
                     for candidate in stride(from: block, to: blockEnd, by: SegmentFormat.alignment) {
                         guard candidate + headerBytes <= slice.count else { break }
                         let place = unsafe UnsafeRawBufferPointer(rebasing: slice[candidate..<candidate + headerBytes])
                         guard let (record, _) = unsafe RecordHeader.decode(place, seed: seed) else { continue }
+                        if scan.isReused {
+                            let recordEnd = offset + candidate + SegmentFormat.recordBytes(Int(record.byteCount))
+                            tail.end = max(tail.end, min(recordEnd, window.size))
+                        }
                         let batchStart = offset + candidate - Int(record.batchDistance)
                         if batchStart > damage, tail.laterBatch == nil { tail.laterBatch = offset + candidate }
                     }

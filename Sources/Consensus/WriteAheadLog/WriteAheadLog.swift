@@ -12,9 +12,9 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         var segment: UInt64
         var fileOffset: Int
         var bufferOffset: Int
-        /// Set if the segment does not exist yet: the size that its file must have before it gets its final name, and
-        /// the seed of its checksums. The part then begins with the segment's header.
-        var newSegment: (allocatedBytes: Int, seed: UInt32)?
+        /// Set if the segment does not exist yet: its header, with which the part then begins, and the seed of its
+        /// checksums.
+        var newSegment: (header: SegmentHeader, seed: Seed)?
     }
 
     /// The position of the next record, and the values for its header.
@@ -23,7 +23,7 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         var offset: Int
         /// The checksum of the previous record.
         var chain: UInt32
-        var seed: UInt32
+        var seed: Seed
         var batchStart: Int
         /// Whether the segment contains more than the preamble.
         var holdsRecords: Bool
@@ -52,7 +52,13 @@ package struct WriteAheadLog: ~Copyable, Sendable {
     /// The file of the newest existing segment, and how many of its bytes are filled.
     private var file: (any File)?
     private var filledBytes: Int
+    private var isFileReused = false
     private var next: SegmentPreparation?
+    /// The size of the spare file, if there is one. A segment in that file needs no filling with zeros, which would
+    /// double the bytes that the log writes.
+    private var spareBytes: Int?
+    /// Older segments may be damaged, or be linked to a copy of the directory.
+    private var firstReusable: UInt64 = 1
     private var markFile: (any File)?
     private var isPoisoned = false
 
@@ -87,12 +93,25 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         try Recovery.identity(in: directory, fileSystem)
     }
 
+    /// Reads all segments, so that the system has them in its cache when the log is opened. Whatever fails here will
+    /// fail again then.
+    /// - Parameter goesOn: is asked before each megabyte.
+    package static func readAhead(in directory: String, _ fileSystem: any FileSystem, while goesOn: () -> Bool) {
+        for name in (try? fileSystem.list(directory)) ?? [] where SegmentFormat.sequence(ofName: name) != nil {
+            guard let file = try? fileSystem.open(directory + "/" + name, .read),
+                var window = try? SegmentWindow(file)
+            else { return }
+            var offset = 0
+            while goesOn(), let count = unsafe try? window.slice(at: offset).count, count > 0 { offset += count }
+        }
+    }
+
     private init(newIn directory: String, _ fileSystem: any FileSystem, _ options: WALOptions) {
         self.directory = directory
         self.fileSystem = fileSystem
         self.options = options
         firstSegment = 1
-        position = Position(segment: 0, offset: 0, chain: 0, seed: 0, batchStart: 0, holdsRecords: false)
+        position = Position(segment: 0, offset: 0, chain: 0, seed: Seed(), batchStart: 0, holdsRecords: false)
         filledBytes = 0
         reader = LogReader(
             fileSystem: fileSystem, directory: directory, firstSegment: 1,
@@ -110,6 +129,8 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         position = found.position
         file = found.file
         filledBytes = found.fileBytes
+        isFileReused = found.isReused
+        firstReusable = found.position.segment + 1
         openReport = found.report
         reader = LogReader(
             fileSystem: fileSystem, directory: directory, firstSegment: found.report.firstSegment,
@@ -156,8 +177,12 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         return unsafe place(kind, byteCount, write)
     }
 
-    /// Puts the following records into a new segment, so that ``cut(before:)`` can remove all present ones.
-    package mutating func leaveSegment() { beginSegment(position.segment + 1, chain: position.chain) }
+    /// Puts the following records into a new segment, so that ``cut(before:)`` can remove all present ones. Their
+    /// files are not reused.
+    package mutating func leaveSegment() {
+        (firstReusable, spareBytes) = (position.segment + 1, nil)
+        beginSegment(position.segment + 1, chain: position.chain)
+    }
 
     /// The number of bytes that wait for ``synchronize()``.
     package var pendingBytes: Int { buffer.count }
@@ -206,14 +231,15 @@ package struct WriteAheadLog: ~Copyable, Sendable {
 
     /// Begins a segment in the buffer, with its header and the preamble. ``synchronize()`` creates the file.
     private mutating func beginSegment(_ segment: UInt64, chain: UInt32) {
-        let prepared = next?.filledBytes ?? 0
+        let spareBytes = next == nil ? spareBytes.take() : nil
+        let prepared = spareBytes ?? next?.filledBytes ?? 0
         let allocated = prepared > 0 ? prepared : min(options.fillSliceBytes, options.segmentBytes)
         let header = SegmentHeader(
             sequence: segment, salt: options.salt, allocatedBytes: UInt64(allocated), chain: chain,
-            identity: options.identity)
+            identity: options.identity, isReused: spareBytes != nil)
         let start = buffer.count
         let seed = unsafe header.encode(into: buffer.extend(by: SegmentFormat.headerBytes))
-        parts.append(Part(segment: segment, fileOffset: 0, bufferOffset: start, newSegment: (allocated, seed)))
+        parts.append(Part(segment: segment, fileOffset: 0, bufferOffset: start, newSegment: (header, seed)))
         position = Position(
             segment: segment, offset: SegmentFormat.headerBytes, chain: chain, seed: seed,
             batchStart: SegmentFormat.headerBytes, holdsRecords: false)
@@ -238,7 +264,7 @@ package struct WriteAheadLog: ~Copyable, Sendable {
                 let end = parts.count > 1 ? parts[1].bufferOffset : buffer.count
                 let bytes = unsafe UnsafeRawBufferPointer(rebasing: buffer.bytes[part.bufferOffset..<end])
                 if let new = part.newSegment {
-                    unsafe try create(part.segment, bytes, allocatedBytes: new.allocatedBytes)
+                    unsafe try create(new.header, bytes)
                     reader.add(segment: part.segment, seed: new.seed)
                 } else {
                     unsafe try write(bytes, at: part.fileOffset)
@@ -269,8 +295,9 @@ package struct WriteAheadLog: ~Copyable, Sendable {
 
     private mutating func write(_ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError) {
         guard let file else { preconditionFailure("no segment to write to") }
-        unsafe try file.write(bytes, at: offset)
         let end = offset + bytes.count
+        if isFileReused { try Self.writeZeros(after: offset..<end, to: file) }
+        unsafe try file.write(bytes, at: offset)
         if end > filledBytes {
             // This happens only in a segment that was used before it was completely filled. If there is no space for
             // more than the batch itself, nothing is lost yet.
@@ -286,32 +313,53 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         try file.synchronize()
     }
 
+    private static let zeros = [UInt8](repeating: 0, count: 2 * SegmentFormat.pageBytes)
+
+    /// Separates a batch from the old bytes of a reused file, unless the zeros of the batch before it do that.
+    ///
+    /// The zeros are whole pages, and are written first. Otherwise the system might have to read the batch's last page.
+    private static func writeZeros(after batch: Range<Int>, to file: any File) throws(FileError) {
+        let lastPage = batch.upperBound & ~(SegmentFormat.pageBytes - 1)
+        let start = max(SegmentFormat.zerosEnd(after: batch.lowerBound), lastPage)
+        let end = SegmentFormat.zerosEnd(after: batch.upperBound)
+        guard start < end else { return }
+        unsafe try zeros.withUnsafeBufferPointer { zeros throws(FileError) in
+            unsafe try file.write(UnsafeRawBufferPointer(start: zeros.baseAddress, count: end - start), at: start)
+        }
+    }
+
     /// Creates a segment. Its first batch is durable before the segment gets its final name, so a segment with a final
     /// name always has a complete header and preamble. The previous segment is complete and synchronized by then,
     /// because the parts are written in order.
-    private mutating func create(
-        _ segment: UInt64, _ bytes: UnsafeRawBufferPointer, allocatedBytes: Int
-    ) throws(FileError) {
-        let preparing = directory + "/" + SegmentFormat.preparingName(segment)
+    private mutating func create(_ header: SegmentHeader, _ bytes: UnsafeRawBufferPointer) throws(FileError) {
+        let preparing = directory + "/" + SegmentFormat.preparingName(header.sequence)
         let made: any File
         if let next, next.path == preparing, let prepared = next.take() {
             made = prepared
+        } else if header.isReused, fileSystem.exists(sparePath) {
+            // If this attempt fails, the next one takes a new file.
+            try fileSystem.rename(sparePath, to: preparing)
+            made = try fileSystem.open(preparing, .readWrite)
         } else {
             if fileSystem.exists(preparing) { try fileSystem.removeFile(preparing) }
             made = try fileSystem.open(preparing, .create)
         }
         next = nil
-        try made.fill(upTo: allocatedBytes)
+        try made.fill(upTo: Int(header.allocatedBytes))
+        if header.isReused { try Self.writeZeros(after: 0..<bytes.count, to: made) }
         unsafe try made.write(bytes, at: 0)
         try made.synchronize()
-        let path = directory + "/" + SegmentFormat.name(segment)
+        let path = directory + "/" + SegmentFormat.name(header.sequence)
         try fileSystem.rename(preparing, to: path)
         try fileSystem.synchronizeDirectory(directory)
         // Open the file again, so that later errors contain its final name.
         let file = try fileSystem.open(path, .readWrite)
         self.file = file
+        isFileReused = header.isReused
         filledBytes = try file.size()
     }
+
+    private var sparePath: String { directory + "/" + SegmentFormat.spareName }
 
     /// Prepares the next segment's file when the current segment is half full.
     private mutating func prepareNext() {
@@ -320,7 +368,7 @@ package struct WriteAheadLog: ~Copyable, Sendable {
             if options.runInBackground == nil { _ = next.fillSlice() }
             return
         }
-        guard position.offset > options.segmentBytes / 2 else { return }
+        guard position.offset > options.segmentBytes / 2, spareBytes == nil else { return }
         let preparation = SegmentPreparation(
             path: directory + "/" + SegmentFormat.preparingName(position.segment + 1), fileSystem: fileSystem,
             targetBytes: options.segmentBytes, sliceBytes: options.fillSliceBytes)
@@ -350,21 +398,33 @@ package struct WriteAheadLog: ~Copyable, Sendable {
         let end = min(location.segment, newest)
         // First, so that readers do not take a removed segment for a lost one.
         reader.removeSegments(before: end)
-        while firstSegment < end {
-            do throws(FileError) {
-                let path = directory + "/" + SegmentFormat.name(firstSegment)
-                // The system frees a file's pages and blocks when its last user closes it, which takes as long as fifty
-                // writes. So let another thread be that user.
-                let last = options.runInBackground == nil ? nil : try? fileSystem.open(path, .read)
-                defer { if let last { options.runInBackground? { last.close() } } }
-                if fileSystem.exists(path) { try fileSystem.removeFile(path) }
-                try fileSystem.synchronizeDirectory(directory)
-            } catch {
-                isPoisoned = true
-                throw .io(error)
-            }
-            firstSegment += 1
+        do throws(FileError) {
+            while firstSegment < end { try removeFirstSegment() }
+        } catch {
+            isPoisoned = true
+            throw .io(error)
         }
+    }
+
+    /// Removes the oldest segment. Its file becomes the spare one if that is missing.
+    private mutating func removeFirstSegment() throws(FileError) {
+        let path = directory + "/" + SegmentFormat.name(firstSegment)
+        let file = try? fileSystem.open(path, .read)
+        // A part that waits may have taken the spare file already.
+        if spareBytes == nil, parts.isEmpty, firstSegment >= firstReusable, let bytes = try? file?.size(),
+            (options.segmentBytes / 2...options.segmentBytes * 2).contains(bytes)
+        {
+            try fileSystem.rename(path, to: sparePath)
+            try fileSystem.synchronizeDirectory(directory)
+            spareBytes = min(bytes, options.segmentBytes)
+        } else {
+            // The system frees a file's pages and blocks when its last user closes it, which takes as long as fifty
+            // writes. So let another thread be that user.
+            defer { if let file { options.runInBackground? { file.close() } } }
+            if fileSystem.exists(path) { try fileSystem.removeFile(path) }
+            try fileSystem.synchronizeDirectory(directory)
+        }
+        firstSegment += 1
     }
 
     /// The oldest existing segment, and the one to which records are appended.

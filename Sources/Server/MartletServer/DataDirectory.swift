@@ -187,18 +187,10 @@ package struct DataDirectory: Sendable {
     }
 
     /// Loading the index keeps one processor busy. Meanwhile the disk brings the log, which is read next, into the
-    /// system's cache. Whatever fails here will fail again then.
+    /// system's cache.
     private func readLogAhead() -> BackgroundThread {
         BackgroundThread(name: "read-ahead") { [fileSystem, logDirectory] thread in
-            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 64)
-            defer { buffer.deallocate() }
-            for name in (try? fileSystem.list(logDirectory)) ?? [] where name.hasSuffix(".wal") {
-                guard let file = try? fileSystem.open("\(logDirectory)/\(name)", .read) else { return }
-                var offset = 0
-                while thread.sleep(for: .zero), let count = try? file.read(into: buffer, at: offset), count > 0 {
-                    offset += count
-                }
-            }
+            WriteAheadLog.readAhead(in: logDirectory, fileSystem) { thread.sleep(for: .zero) }
         }
     }
 

@@ -6,6 +6,7 @@ enum LogRot {
     private static let headerBytes = 4096
     private static let recordHeadBytes = 24
     private static let recordMark: UInt8 = 0xa7
+    private static let reusedVersion: UInt8 = 2
 
     /// Flips one bit before the last batch.
     /// - Returns: the position of the damage; nil if there is nothing to damage.
@@ -13,11 +14,13 @@ enum LogRot {
         guard let names = try? disk.list(directory) else { return nil }
         let segments = names.filter { $0.hasSuffix(".wal") }.sorted()
         guard let newest = segments.last, let bytes = disk.bytes(of: "\(directory)/\(newest)") else { return nil }
-        let lastBatch = lastBatchStart(bytes)
+        let lastBatch = Self.lastBatch(bytes)?.lowerBound
         // The parts of each segment that may be damaged. In the newest one, these are the header and everything before
-        // the last batch.
+        // the last batch. The old bytes in a reused file mean nothing.
         var choices = segments.dropLast().compactMap { name in
-            disk.bytes(of: "\(directory)/\(name)").map { (name, $0.count) }
+            disk.bytes(of: "\(directory)/\(name)").map { bytes in
+                (name, bytes[8] == reusedVersion ? Self.lastBatch(bytes)?.upperBound ?? headerBytes + 1 : bytes.count)
+            }
         }
         if let lastBatch, lastBatch > headerBytes { choices.append((newest, lastBatch)) }
         guard !choices.isEmpty else { return nil }
@@ -32,7 +35,7 @@ enum LogRot {
     /// Zeroes the end of the log of a killed member, from the beginning of its last batch on.
     static func zeroEnd(in disk: SimulatedDisk, _ directory: String) -> String? {
         guard let name = (try? disk.list(directory))?.last(where: { $0.hasSuffix(".wal") }),
-            let start = disk.bytes(of: "\(directory)/\(name)").flatMap(lastBatchStart)
+            let start = disk.bytes(of: "\(directory)/\(name)").flatMap(lastBatch)?.lowerBound
         else { return nil }
         // Time passes, and the system writes the mark back. If the power failed before that, nothing could tell.
         try? disk.open("\(directory)/durable", .readWrite).synchronize()
@@ -43,7 +46,7 @@ enum LogRot {
         return "everything from byte \(start) of \(name)"
     }
 
-    private static func lastBatchStart(_ bytes: [UInt8]) -> Int? {
+    private static func lastBatch(_ bytes: [UInt8]) -> Range<Int>? {
         var place = headerBytes
         var start: Int?
         while place + recordHeadBytes <= bytes.count, bytes[place + 5] == recordMark {
@@ -53,6 +56,6 @@ enum LogRot {
             start = place - number(8)
             place += (recordHeadBytes + number(0) + 7) / 8 * 8
         }
-        return start
+        return start.map { $0..<min(place, bytes.count) }
     }
 }
