@@ -87,15 +87,10 @@ package struct GRPCMethods: Sendable {
         var slot = Self.hash(path) & (table.count - 1)
         while table[slot] >= 0 {
             let index = Int(table[slot])
-            if isSame(all[index].pathBytes, path) { return index }
+            if all[index].pathBytes.elementsEqual(path) { return index }
             slot = (slot + 1) & (table.count - 1)
         }
         return nil
-    }
-
-    private func isSame(_ known: [UInt8], _ path: UnsafeBufferPointer<UInt8>) -> Bool {
-        known.count == path.count
-            && known.withUnsafeBufferPointer { memoryEquals($0.baseAddress!, path.baseAddress!, path.count) }
     }
 
     /// The FNV-1a hash. Peers cannot add entries to the table, so they cannot slow it down with collisions.

@@ -20,15 +20,8 @@ struct HTTP2Bytes {
     var isUTF8: Bool { String(validating: bytes, as: UTF8.self) != nil }
 
     func equals(_ text: StaticString) -> Bool {
-        let bytes = bytes
-        return bytes.count == text.utf8CodeUnitCount
-            && (bytes.isEmpty || memoryEquals(bytes.baseAddress!, text.utf8Start, bytes.count))
+        bytes.elementsEqual(UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
-}
-
-func memoryEquals(_ a: UnsafePointer<UInt8>, _ b: UnsafePointer<UInt8>, _ count: Int) -> Bool {
-    for index in 0..<count where a[index] != b[index] { return false }
-    return true
 }
 
 /// Header or trailer fields in the form that the codec needs, prepared once.

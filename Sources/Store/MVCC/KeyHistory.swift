@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// The user who made a change.
 package struct Author: Hashable, Sendable {
     /// Longer names are cut.

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#else
-    import Musl
-#endif
+import ByteCodec
 
 /// A `TxnRequest` of the form in which Kubernetes writes everything: if a key has this mod revision, put it; otherwise
 /// get it, or do nothing. Decoding it allocates nothing.
@@ -19,20 +15,13 @@ public struct ConditionalPutView {
         guard compare.result == .equal, compare.target == .mod, compare.rangeEnd.isEmpty,
             case .modRevision(let revision) = compare.operand,
             let put: PutRequestView = try reader.operation(branch: 2, kind: 2),
-            Self.areEqual(put.key, compare.key), !put.prevKV, !put.ignoreValue, !put.ignoreLease
+            haveEqualBytes(put.key, compare.key), !put.prevKV, !put.ignoreValue, !put.ignoreLease
         else { return nil }
         (self.revision, self.put, getsOtherwise) = (revision, put, !reader.isAtEnd)
         guard getsOtherwise else { return }
         guard let get: RangeRequestView = try reader.operation(branch: 3, kind: 1), reader.isAtEnd,
-            Self.areEqual(get.key, put.key), get.encodedSize == WireSize.bytes(1, get.key)
+            haveEqualBytes(get.key, put.key), get.encodedSize == WireSize.bytes(1, get.key)
         else { return nil }
-    }
-
-    private static func areEqual(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
-        guard a.count == b.count, let first = a.baseAddress, let second = b.baseAddress else {
-            return a.count == b.count
-        }
-        return memcmp(first, second, a.count) == 0
     }
 }
 
