@@ -77,12 +77,17 @@ import Testing
             }
             #expect(collector.changes == expected)
             var some = RecordedChanges()
+            var rows = try LayeredStore(engine: MemoryEngine())
             for change in expected {
                 let indexed = IndexedChange(change.kind, change.id.revision.rawValue, change.id.number)
                 let attributes = KeyAttributes(createRevision: change.keyValue.createRevision.rawValue)
-                change.keyValue.key.withUnsafeBytes {
-                    some.append($0, indexed, VersionRecord(attributes: attributes), replacing: replaced[change.id])
+                let key = Array("\(change.id)".utf8).withUnsafeBytes {
+                    rows.reserve(.meta, key: $0, valueCount: change.keyValue.key.count)
                 }
+                key.copyBytes(from: change.keyValue.key)
+                some.append(
+                    UnsafeRawBufferPointer(key), indexed, VersionRecord(attributes: attributes),
+                    replacing: replaced[change.id], in: rows)
             }
             var pairs = PreviousPairs(of: some, in: view)
             for (place, (change, previous)) in zip(expected, collector.previous).enumerated() {

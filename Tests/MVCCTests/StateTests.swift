@@ -117,6 +117,17 @@ import Testing
         #expect(member.state.takeChanges().isEmpty)
     }
 
+    @Test func `recorded changes outlast the flushes of their rows`() throws {
+        var member = try Member()
+        member.state.recordsChanges = true
+        let values = (0..<20).map { String(repeating: "\($0)", count: 100) }
+        for value in values {
+            _ = try member.apply(put("a", value))
+            try member.flushAll()
+        }
+        #expect(member.state.takeChanges().map(\.keyValue.value) == values.map { bytes($0) })
+    }
+
     @Test func `an answer that nobody waits for is not read, and the state is the same`() throws {
         var asked = try Member()
         var silent = try Member()

@@ -33,6 +33,9 @@ package struct LayeredStore: Sendable {
         unsafe active.reserve(table, key, valueCount: valueCount)
     }
 
+    /// While somebody holds it, the bytes of the last row that was reserved stay valid, also after a flush.
+    package var rowOwner: AnyObject { active.arena }
+
     package mutating func delete(_ table: Table, key: [UInt8]) {
         active.set(table, key: key, value: nil)
     }

@@ -34,7 +34,9 @@ package struct TreeSet: @unchecked Sendable {
     }
 
     /// The memory that this value and its earlier versions use. Only the thread that changes the value may call this.
-    package var allocatedBytes: Int { owner.arena.allocatedBytes }
+    package var allocatedBytes: Int { arena.allocatedBytes }
+
+    var arena: TreeArena { owner.arena }
 
     // MARK: Reading
 

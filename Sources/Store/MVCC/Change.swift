@@ -1,3 +1,6 @@
+internal import ByteCodec
+internal import StorageEngine
+
 /// One change that a command has made, for watchers.
 package struct Change: Equatable, Sendable {
     /// The kind of a change. The raw values are on disk in the table `revisions`.
@@ -12,32 +15,29 @@ package struct Change: Equatable, Sendable {
     package var keyValue: KeyValue
 }
 
-/// The changes of some commands, in order. Their keys and values lie in one array: one thread writes them, and others
-/// read and free them, so each allocation would cost several cache misses.
-package struct RecordedChanges: RandomAccessCollection, Sendable {
-    private struct Entry {
+/// The changes of some commands, in order. Their keys and values are those of the rows that wait for the engine, so
+/// recording a change copies and allocates nothing.
+@safe package struct RecordedChanges: RandomAccessCollection, @unchecked Sendable {  // the rows never change
+    @safe private struct Entry {
+        let key: UnsafeRawBufferPointer
         let change: IndexedChange
-        let attributes: KeyAttributes
-        /// The key's place in `bytes`. The value follows it.
-        let key: Range<Int>
-        let valueCount: Int
+        let record: VersionRecord
         let replaced: IndexedChange?
     }
 
     private var entries: [Entry] = []
-    private var bytes: [UInt8] = []
+    /// Keep the memory of the rows alive.
+    private var owners: [AnyObject] = []
+    /// The size of the keys and values.
+    package private(set) var byteCount = 0
 
     package init() {}
 
-    /// Has room for twice as many changes as `other` has, unless these are very large. Growing would copy all values.
-    init(like other: RecordedChanges) {
-        entries.reserveCapacity(Swift.min(2 * other.count, 1 << 10))
-        bytes.reserveCapacity(Swift.min(2 * other.byteCount, 1 << 20))
-    }
+    /// Has room for twice as many changes as `other` has, unless these are very many.
+    init(like other: RecordedChanges) { entries.reserveCapacity(Swift.min(2 * other.count, 1 << 10)) }
 
     package var startIndex: Int { 0 }
     package var endIndex: Int { entries.count }
-    package var byteCount: Int { bytes.count }
 
     /// A copy of a change.
     package subscript(place: Int) -> Change {
@@ -49,27 +49,31 @@ package struct RecordedChanges: RandomAccessCollection, Sendable {
     /// The version that the key had one revision earlier, if the command knew it. That saves watchers a search.
     func replaced(at place: Int) -> IndexedChange? { entries[place].replaced }
 
+    /// Starts loading a change, if there is one at this place. Another thread has written it.
+    package func prefetch(at place: Int, withValue: Bool) {
+        guard place < entries.count else { return }
+        let (key, value) = unsafe (entries[place].key, entries[place].record.value)
+        prefetchMemory(at: UInt(bitPattern: key.baseAddress), bytes: Swift.min(key.count, 128))
+        if withValue { prefetchMemory(at: UInt(bitPattern: value.baseAddress), bytes: Swift.min(value.count, 1_024)) }
+    }
+
     @inline(__always)
     package func withChange<R, E>(at place: Int, _ body: (BorrowedChange) throws(E) -> R) throws(E) -> R {
         let entry = entries[place]
-        return try unsafe withBytes(bytes) { bytes throws(E) in
-            let key = unsafe UnsafeRawBufferPointer(rebasing: bytes[entry.key])
-            let value = unsafe UnsafeRawBufferPointer(rebasing: bytes[entry.key.upperBound...].prefix(entry.valueCount))
-            let pair = unsafe BorrowedKeyValue(
-                key, entry.change, VersionRecord(attributes: entry.attributes, value: value))
-            return try body(BorrowedChange(kind: entry.change.kind, id: entry.change.id, keyValue: pair))
-        }
+        defer { withExtendedLifetime(owners) {} }
+        let pair = unsafe BorrowedKeyValue(entry.key, entry.change, entry.record)
+        return try body(BorrowedChange(kind: entry.change.kind, id: entry.change.id, keyValue: pair))
     }
 
+    /// - Parameter store: has just written the rows in which the key and the value lie.
     mutating func append(
-        _ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ record: VersionRecord, replacing: IndexedChange?
+        _ key: UnsafeRawBufferPointer, _ change: IndexedChange, _ record: VersionRecord, replacing: IndexedChange?,
+        in store: borrowing LayeredStore
     ) {
-        entries.append(
-            unsafe Entry(
-                change: change, attributes: record.attributes, key: bytes.count..<bytes.count + key.count,
-                valueCount: record.value.count, replaced: replacing))
-        unsafe bytes.append(contentsOf: key)
-        unsafe bytes.append(contentsOf: record.value)
+        let owner = store.rowOwner
+        if owners.last !== owner { owners.append(owner) }
+        entries.append(unsafe Entry(key: key, change: change, record: record, replaced: replacing))
+        byteCount += unsafe key.count + record.value.count
     }
 }
 

@@ -29,7 +29,8 @@ extension State {
         guard expected == found?.version.change.revision ?? 0 else { return nil }
         let result = try apply(put, over: found, wantsAnswer: wantsAnswer)
         guard case .put(let answer) = result else { return result }
-        return .transaction(TransactionAnswer(revision: answer.revision, succeeded: true, answers: [.put(answer)]))
+        return .transaction(
+            TransactionAnswer(revision: answer.revision, succeeded: true, answers: wantsAnswer ? [.put(answer)] : []))
     }
 
     private mutating func apply(
@@ -218,17 +219,22 @@ extension State {
             let listed = unsafe RevisionRow(change: change, attributes: record.attributes, author: author, key: key)
             let (recordCount, listedCount) = (record.byteCount(as: change.kind), listed.valueCount)
             RevisionRow.withKey(change.id) { rowKey in
-                let place = unsafe store.reserve(.versions, key: rowKey, valueCount: recordCount)
+                let version = unsafe store.reserve(.versions, key: rowKey, valueCount: recordCount)
                 // The record's checksum covers the key and the whole version.
-                row.runningHash.add(UInt64(unsafe record.store(of: key, change, in: place)))
-                unsafe listed.storeValue(
-                    for: rowKey, in: store.reserve(.revisions, key: rowKey, valueCount: listedCount))
+                row.runningHash.add(UInt64(unsafe record.store(of: key, change, in: version)))
+                let revision = unsafe store.reserve(.revisions, key: rowKey, valueCount: listedCount)
+                unsafe listed.storeValue(for: rowKey, in: revision)
+                guard recordsChanges else { return }
+                // One row ends with the key, and the other one with the value.
+                let value = unsafe UnsafeRawBufferPointer(rebasing: version[(recordCount - record.value.count)...])
+                let replaced = live?.version.change
+                unsafe changes.append(
+                    UnsafeRawBufferPointer(rebasing: revision[(listedCount - key.count)...]), change,
+                    VersionRecord(attributes: record.attributes, value: value),
+                    replacing: replaced?.revision == change.revision ? nil : replaced, in: store)
             }
             noteWritten(bytes: 2 * RevisionRow.keyBytes + recordCount + listedCount)
         }
-        guard recordsChanges else { return }
-        let replaced = live?.version.change
-        unsafe changes.append(key, change, record, replacing: replaced?.revision == change.revision ? nil : replaced)
     }
 }
 

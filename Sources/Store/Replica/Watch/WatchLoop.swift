@@ -242,6 +242,7 @@ package final class WatchLoop {
             let revision = changes.revision(at: place)
             if place > first, revision > changes.revision(at: place - 1), isTurnFull { break }
             if revision.rawValue > live.position {
+                changes.prefetch(at: place + 3, withValue: 2 * turn.events.count > place - first)
                 let (kind, interest) = changes.withChange(at: place) { change in
                     let interest = turn.match(change.keyValue.key, change.kind, at: revision.rawValue, in: live)
                     if interest == .change { turn.append(change.kind, change.keyValue, previous: nil, encoder) }
