@@ -183,8 +183,7 @@ let package = Package(
         .target(
             name: "HTTP2",
             dependencies: [
-                "CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity", nioCore,
-                nioPosix,
+                "ByteCodec", "CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity", nioCore, nioPosix,
             ],
             swiftSettings: settings),
         .target(

@@ -202,6 +202,7 @@ import Testing
 
     final class Calls: @unchecked Sendable {  // of one thread's tests
         var all: [GRPCCall] = []
+        var messages: [ByteBuffer] = []
     }
 
     private func collecting(_ calls: Calls) -> GRPCMethods {
@@ -215,6 +216,27 @@ import Testing
         let embedded = try Embedded(collecting(Calls()))
         try embedded.receive((0..<50).flatMap { Embedded.request($0 * 2 + 1, "/a.A/Now") })
         #expect(try embedded.writes().count == 1)
+        _ = try? embedded.channel.finish()
+    }
+
+    @Test func `a message is the same wherever a read ends, and bytes after it are refused`() throws {
+        let calls = Calls()
+        var methods = GRPCMethods()
+        methods.register("/a.A/Keep", .unary { _, message in calls.messages.append(message) })
+        let embedded = try Embedded(methods)
+        var stream: UInt32 = 1
+        for more in [[], RawPeer.message([])] {
+            for cut in 0...9 + 8 + more.count {
+                let head = RawPeer.block(RawPeer.request("/a.A/Keep"))
+                let frame = RawPeer.bytes(
+                    RawPeer.data, RawPeer.endStream, stream, RawPeer.message([7, 8, UInt8(cut)]) + more)
+                try embedded.receive(RawPeer.bytes(RawPeer.headers, RawPeer.endHeaders, stream, head) + frame[..<cut])
+                try embedded.receive(Array(frame[cut...]))
+                #expect(try embedded.writes().isEmpty == more.isEmpty)
+                stream += 2
+            }
+        }
+        #expect(calls.messages.map { Array(buffer: $0) } == (0...17).map { [7, 8, $0] })
         _ = try? embedded.channel.finish()
     }
 

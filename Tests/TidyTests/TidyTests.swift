@@ -90,7 +90,7 @@ import Testing
             "RaftSimulation", "Replica", "RaftRuntime", "RaftCore", "MVCC", "StorageEngine", "Platform",
         ],
         "Encodings": [],
-        "HTTP2": ["CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity"],
+        "HTTP2": ["ByteCodec", "CNghttp2", "CZlib", "Encodings", "SocketSupport", "TransportSecurity"],
         "HTTPServer": ["HTTP2", "Encodings", "TransportSecurity"],
         "HTTPClient": ["Encodings", "SocketSupport", "TransportSecurity"],
         "DNS": ["Encodings", "SocketSupport"],

@@ -43,6 +43,9 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
 
     /// Received bytes that do not form a complete message yet.
     @exclusivity(unchecked) private var inbound = ByteBuffer()
+    /// A unary call's message that came in one piece with the last frame, until that frame ends. Most calls have no
+    /// other bytes.
+    @exclusivity(unchecked) private var wholeMessage: ByteBuffer?
     /// The length of the message that is arriving, with its prefix; -1 if it is not known yet.
     @exclusivity(unchecked) private var expected = -1
     @exclusivity(unchecked) private var held = 0
@@ -221,6 +224,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
 
     private func ended(_ code: GRPCCode) {
         phase = .ended
+        wholeMessage = nil
         clearDeadline()
         counters.handled(code, method: method)
         server.observer?.callEnded(self, code)
@@ -379,13 +383,18 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         }
     }
 
-    override func receivedBytes(_ bytes: UnsafeRawBufferPointer) {
+    override func receivedBytes(_ bytes: UnsafeRawBufferPointer, isLastFrame: Bool) {
         consume(bytes.count)
         rules.receive(bytes: bytes.count)
         guard !rules.isBroken else { return resetMalformed() }
         guard phase != .ended, let connection else {
             discard(bytes.count)
             return
+        }
+        guard wholeMessage == nil else { return failForSecondMessage() }
+        if isLastFrame, isWholeMessage(bytes) {
+            wholeMessage = connection.slice(of: UnsafeRawBufferPointer(rebasing: bytes[5...]))
+            if wholeMessage != nil { return }
         }
         held += bytes.count
         connection.heldBytes += bytes.count
@@ -409,6 +418,17 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         if isStreaming, inbound.readableBytes == 0 { inbound.clear() }
     }
 
+    /// Whether these are the first bytes of a unary call, and exactly one message that is not compressed.
+    private func isWholeMessage(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        let length = bytes.count - 5
+        return phase == .open && !isStreaming && held == 0 && length >= 0 && length <= messageBytesMax && bytes[0] == 0
+            && bytes.loadUnaligned(fromByteOffset: 1, as: UInt32.self).bigEndian == length
+    }
+
+    private func failForSecondMessage() {
+        fail(.internalError, "cardinality violation: received more than one message for a call that takes one")
+    }
+
     /// Reads the prefix of the arriving message as soon as it is complete.
     /// - Returns: false if the prefix was invalid and the call has ended.
     private func checkPrefix() -> Bool {
@@ -428,9 +448,8 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
             expected = length + 5
         }
         if !isStreaming, expected >= 0, inbound.readableBytes > expected {
-            return fail(
-                .internalError,
-                "cardinality violation: received more than one message for a call that takes one")
+            failForSecondMessage()
+            return false
         }
         return true
     }
@@ -442,8 +461,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         guard let flag = inbound.readInteger(as: UInt8.self), inbound.readInteger(as: UInt32.self) != nil,
             let message = inbound.readSlice(length: length)
         else { return nil }
-        counters.add(1, to: .messagesReceived, method: method)
-        counters.add(length, to: .bytesReceived, method: method)
+        countReceived(length)
         guard flag == 1 else { return message }
         let limit = messageBytesMax
         do {
@@ -456,6 +474,11 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
             fail(.internalError, "grpc: failed to decompress the received message: invalid gzip data")
         }
         return nil
+    }
+
+    private func countReceived(_ length: Int) {
+        counters.add(1, to: .messagesReceived, method: method)
+        counters.add(length, to: .bytesReceived, method: method)
     }
 
     @discardableResult
@@ -491,21 +514,30 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
                 }
                 return
             }
-            guard inbound.readableBytes > 0 else {
-                fail(.internalError, "cardinality violation: received no request message for a call that takes one")
-                return
-            }
-            guard expected >= 0, inbound.readableBytes == expected else {
-                fail(.internalError, "unexpected EOF")
-                return
-            }
-            releaseHeld()
-            guard let message = takeMessage(), case .unary(let handler) = server.methods.all[method].handler else {
+            guard let message = takeOnlyMessage(), case .unary(let handler) = server.methods.all[method].handler else {
                 return
             }
             guard !isForwarded || client != nil else { return finish(GRPCStatus(.cancelled, "the client has gone")) }
             handler(self, message)
         }
+    }
+
+    /// The message of a unary call whose request has ended; nil if there is none and the call has ended.
+    private func takeOnlyMessage() -> ByteBuffer? {
+        if let message = wholeMessage.take() {
+            countReceived(message.readableBytes)
+            return message
+        }
+        guard inbound.readableBytes > 0 else {
+            fail(.internalError, "cardinality violation: received no request message for a call that takes one")
+            return nil
+        }
+        guard expected >= 0, inbound.readableBytes == expected else {
+            fail(.internalError, "unexpected EOF")
+            return nil
+        }
+        releaseHeld()
+        return takeMessage()
     }
 
     /// A malformed request is a stream error, even if it was already answered (RFC 9113 section 8.1.1).
@@ -582,6 +614,7 @@ package final class GRPCCall: HTTP2Stream, @unchecked Sendable {  // as its supe
         } else {
             inbound.clear()
         }
+        wholeMessage = nil
         expected = -1
         discarded = 0
         if receiver != nil { receiver = nil }

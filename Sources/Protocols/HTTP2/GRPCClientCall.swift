@@ -135,7 +135,7 @@ package final class GRPCClientCall: HTTP2Stream, @unchecked Sendable {  // as it
         }
     }
 
-    override func receivedBytes(_ bytes: UnsafeRawBufferPointer) {
+    override func receivedBytes(_ bytes: UnsafeRawBufferPointer, isLastFrame: Bool) {
         consume(bytes.count)
         guard !hasEnded else { return }
         inbound.writeBytes(bytes)

@@ -1,3 +1,4 @@
+import ByteCodec
 package import NIOCore
 import SocketSupport
 import TransportSecurity
@@ -59,6 +60,9 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     @exclusivity(unchecked) private var resetsAfterEnd: [Int32] = []
     @exclusivity(unchecked) private var drainedCallbacks: [() -> Void] = []
 
+    /// The bytes that the codec is reading.
+    @exclusivity(unchecked) private var input: ByteBuffer?
+
     // Output.
     @exclusivity(unchecked) var output = ByteBuffer()
     @exclusivity(unchecked) var outputIsFull = false
@@ -87,6 +91,8 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
     @exclusivity(unchecked) private var hasSentFinalGoAway = false
     @exclusivity(unchecked) private var lingerTimer: Scheduled<Void>?
 
+    /// About the size of a call's object.
+    private static let streamBytes = 448
     private static let keepAlivePayload: UInt64 = 0x6d61_7274_6c65_7401
     private static let drainPayload: UInt64 = 0x6d61_7274_6c65_7402
 
@@ -161,7 +167,10 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         lastHeard = eventLoop.now
         isReading = true
         isInCodec = true
-        let failure = unwrapInboundIn(data).withUnsafeReadableBytes { codec.receive($0) }
+        let received = unwrapInboundIn(data)
+        input = received
+        let failure = received.withUnsafeReadableBytes { codec.receive($0) }
+        input = nil
         isInCodec = false
         if let failure { closesAfterFlush = closesAfterFlush ?? failure }
     }
@@ -303,6 +312,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
 
     private func takeFromPool() -> HTTP2Stream? {
         guard var stream = pool.popFirst() else { return nil }
+        prefetchMemory(at: stream.nextInPool, bytes: Self.streamBytes)
         if isKnownUniquelyReferenced(&stream) { return stream }
         // Somebody still holds the stream. Detach it, so that it stays closed for the holder.
         stream.connection = nil
@@ -314,6 +324,13 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         stream.index = streams.count
         streams.append(stream)
         stream.opened()
+    }
+
+    /// Bytes that the codec has just passed on, without a copy. They keep all bytes of that read in memory.
+    func slice(of bytes: UnsafeRawBufferPointer) -> ByteBuffer? {
+        guard let input else { return nil }
+        let offset = input.withVeryUnsafeBytes { Int(bitPattern: bytes.baseAddress) - Int(bitPattern: $0.baseAddress) }
+        return input.getSlice(at: offset, length: bytes.count)
     }
 
     func codecSends(_ length: Int, of stream: HTTP2Stream) {
@@ -351,6 +368,7 @@ package final class HTTP2Connection: ChannelDuplexHandler, @unchecked Sendable {
         stream.forget()
         stream.letGo()
         if role == .server, pool.count < limits.streamPoolMax {
+            pool.last?.nextInPool = UInt(bitPattern: ObjectIdentifier(stream))
             pool.append(stream)
         } else {
             stream.connection = nil

@@ -28,6 +28,9 @@ package class HTTP2Stream: @unchecked Sendable {  // see above
     /// The peer will be told that this stream had no effect.
     @exclusivity(unchecked) final var isRefused = false
 
+    /// The address of the object that is reused after this one, to load it ahead. It is only a hint.
+    @exclusivity(unchecked) final var nextInPool: UInt = 0
+
     // These belong to the deadline wheel.
     @exclusivity(unchecked) final var deadline = NIODeadline.distantFuture
     @exclusivity(unchecked) final var deadlineSlot = -1
@@ -84,7 +87,7 @@ package class HTTP2Stream: @unchecked Sendable {  // see above
     func opened() {}
     func receivedField(_ name: HTTP2Bytes, _ value: HTTP2Bytes, isTrailer: Bool) {}
     func receivedFields(isTrailer: Bool, isLast: Bool) {}
-    func receivedBytes(_ bytes: UnsafeRawBufferPointer) {}
+    func receivedBytes(_ bytes: UnsafeRawBufferPointer, isLastFrame: Bool) {}
     func receivedEnd() {}
     func deadlineReached() {}
     /// The stream has ended, normally or with an error. `isOpen` is already false.

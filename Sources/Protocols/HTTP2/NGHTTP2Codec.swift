@@ -260,9 +260,10 @@ final class NGHTTP2Codec {
             }
             return 0
         }
-        nghttp2_session_callbacks_set_on_data_chunk_recv_callback(pointer) { session, _, id, data, length, user in
+        nghttp2_session_callbacks_set_on_data_chunk_recv_callback(pointer) { session, flags, id, data, length, user in
             let bytes = UnsafeRawBufferPointer(start: data, count: length)
-            if !withStream(session, id, { $0.receivedBytes(bytes) }) {
+            let isLastFrame = flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0
+            if !withStream(session, id, { $0.receivedBytes(bytes, isLastFrame: isLastFrame) }) {
                 nghttp2_session_consume_connection(session, length)
             }
             return 0
