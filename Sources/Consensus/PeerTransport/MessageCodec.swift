@@ -223,6 +223,7 @@ extension MessageCodec {
         var term = append.previousTerm.rawValue
         let entries = append.entries.span
         for position in entries.indices {
+            if position + 2 < entries.count { entries[position + 2].payload.prefetch() }
             index &+= 1
             let isNext = entries[position].index.rawValue == index
             let isSameTerm = entries[position].term.rawValue == term

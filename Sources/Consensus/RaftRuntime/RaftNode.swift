@@ -173,9 +173,9 @@ package final class RaftNode<Machine: NodeMachine>: Sendable {
 
     package func propose(_ proposal: consuming CommandProposal<Machine>) { consensus.post(.propose(consume proposal)) }
 
-    package func propose(_ proposals: [CommandProposal<Machine>]) {
+    package func propose(_ proposals: consuming [CommandProposal<Machine>]) {
         guard !proposals.isEmpty else { return }
-        consensus.post(.proposeMany(proposals))
+        consensus.post(.proposeMany(consume proposals))
     }
 
     /// Like ``propose(_:)``, for a request without other requests at the same time.

@@ -270,13 +270,14 @@ package final class StoreClient: @unchecked Sendable {  // used on its event loo
             renewals.leave()
             isScheduled = false
             if !proposals.isEmpty {
-                let batch = proposals
-                proposals = []
-                proposals.reserveCapacity(batch.count)
+                var batch: [CommandProposal<KeyValueMachine>] = []
+                batch.reserveCapacity(proposals.count)
+                swap(&batch, &proposals)
+                // Consensus writes into the payloads. If they were still held here, it would copy them.
                 if batch.count == 1, waitingWrites.count == 1, waitingReads.count == 0 {
-                    shared.node.proposeAlone(batch[0])
+                    shared.node.proposeAlone(batch.removeLast())
                 } else {
-                    shared.node.propose(batch)
+                    shared.node.propose(consume batch)
                 }
             }
             if !readers.isEmpty {

@@ -140,6 +140,7 @@ package final class KeyValueMachine: NodeMachine {
     }
 
     package func expect(_ entries: ArraySlice<Entry>) {
+        for entry in entries { entry.payload.prefetch() }
         for entry in entries where entry.kind == .command {
             entry.payload.withUnsafeBytes { payload in
                 guard let logged = ProposalID.command(of: payload).flatMap(LoggedCommand.init) else { return }

@@ -14,6 +14,8 @@ final class AppliedResults<Answer: Sendable> {
 
     deinit { answers.deinitialize(count: proposals.count).deallocate() }
 
+    var count: Int { proposals.count }
+
     func add(_ answer: consuming Answer, for proposal: consuming PendingProposal) {
         precondition(proposals.count < capacity, "more results than entries between two publications")
         (answers + proposals.count).initialize(to: answer)

@@ -202,7 +202,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
     }
 
     private func answer(_ id: ProposalID, _ result: consuming Machine.Result) {
-        if id.origin == options.id, let proposal = removePending(id.sequence) { results.add(result, for: proposal) }
+        if id.origin == options.id, let proposal = pending.remove(id.sequence) { results.add(result, for: proposal) }
     }
 
     /// Answers a proposal of this node, if someone still waits for it.
@@ -272,6 +272,7 @@ final class ApplyStage<Machine: NodeMachine>: Stage {
         let view = try machine.view
         outlets.published.publish(view, applied: machine.applied.index)
         machine.didPublish(view)
+        outlets.published.pendingProposals.subtract(results.count, ordering: .relaxed)
         results.move(to: &replies)
         replies.flush()
         answerReads(from: view)

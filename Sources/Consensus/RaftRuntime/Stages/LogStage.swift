@@ -1,3 +1,4 @@
+import ByteCodec
 import Glibc
 import Platform
 import RaftCore
@@ -140,7 +141,9 @@ final class LogStage<Machine: NodeMachine>: Stage {
             // keeps changing.
             try append(state)
         }
-        for entry in write.entries {
+        for (number, entry) in write.entries.enumerated() {
+            // Another thread has written the payloads.
+            if number + 2 < write.entries.count { write.entries[number + 2].payload.prefetch() }
             precondition(
                 entry.index > base.index && entry.index <= terms.last.index.next,
                 "entry \(entry.index.rawValue) after \(terms.last.index.rawValue)")
