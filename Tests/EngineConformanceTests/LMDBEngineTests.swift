@@ -26,6 +26,21 @@ struct LMDBEngineTests {
         #expect(try engine.snapshot().value(.meta, [1]) == [1])
     }
 
+    @Test func `the pages of a commit are mapped before anybody reads them`() throws {
+        let directory = TestDirectory()
+        let engine = try LMDBEngine(path: directory.path)
+        try engine.commit(
+            (0..<1_000).map { .put(.versions, key: number($0), value: Array(repeating: 1, count: 3_000)) })
+        let file = try #require(FileHandle(forReadingAtPath: "/proc/self/smaps"))
+        var text = Data()
+        while case let piece = file.availableData, !piece.isEmpty { text += piece }
+        let mappings = String(decoding: text, as: UTF8.self).split(separator: "\n")
+        let line = mappings.drop { !$0.hasSuffix(directory.dataFile) }.first { $0.hasPrefix("Rss:") }
+        let kilobytes = try #require(line.flatMap { Int($0.filter(\.isNumber)) })
+        #expect(kilobytes > 3_000)
+        engine.close()
+    }
+
     @Test(arguments: [0, 1, 7, 30_000]) func `a search for many keys finds what single ones do`(count: Int) throws {
         let directory = TestDirectory()
         let engine = try LMDBEngine(path: directory.path)
