@@ -35,6 +35,7 @@ package final class LockWorkload {
     private let leases: LeaseWorkload
     private let options: Options
     private var random: RandomSource
+    private var newestSeen = Revision(0)
     private var holders: [Holder] = []
     /// The times at which a lock was certainly taken, with the tokens.
     private var taken: [(at: UInt64, token: Int64)] = []
@@ -166,11 +167,13 @@ package final class LockWorkload {
     }
 
     private func read(_ holder: Holder, _ use: @escaping (ReadView, UInt64) throws -> Void) {
-        let askedAt = cluster.queue.now
+        let (askedAt, seen) = (cluster.queue.now, newestSeen)
         requests.read(through: requests.anyMember(&random)) { [self] view in
             guard let view else {
                 return later(1_000_000, 100_000_000) { [self] in goOn(holder) { [self] in read(holder, use) } }
             }
+            if view.revision < seen { cluster.fail("a read for a lock was older than one that had ended before it") }
+            newestSeen = max(newestSeen, view.revision)
             do { try use(view, askedAt) } catch { cluster.fail("a read for a lock failed: \(error)") }
         }
     }
@@ -184,6 +187,8 @@ package final class LockWorkload {
         }
         for other in holders where other !== holder && !other.hasEnded && other.token != 0 && isTaken(by: other) {
             guard let end = leases.promisedEnd(of: other.lease), end > now else { continue }
+            // This holder's lease may have ended while its answer was on the way. Then only its token keeps it out.
+            if other.token > holder.token, leases.promisedEnd(of: holder.lease) ?? 0 <= now { continue }
             cluster.fail(
                 "a lock was taken with token \(holder.token) while the lease of who holds it with \(other.token) was "
                     + "to live for \((end - now) / 1_000_000) ms more")
