@@ -129,7 +129,8 @@ extension TransportTests {
             one.send(heartbeat(from: 1, to: 2, 1))
             wiped.send(heartbeat(from: 2, to: 1, 1))
             #expect(!eventually(0.3) { one.receiver.count > 0 || wiped.receiver.count > 0 })
-            #expect(!one.isConnected(to: 2) && !wiped.isConnected(to: 1))
+            // The wiped member accepts each dial of the other, and counts as connected until that one hangs up.
+            #expect(!one.isConnected(to: 2) && wiped.statistics(of: 1)?.connections == 0)
             #expect(memory.refusedBy.isEmpty)
         }
 
