@@ -115,7 +115,7 @@ let package = Package(
         .target(name: "Digests", dependencies: ["CCrypto", "CCrypt"], swiftSettings: strict),
         .target(name: "Certificates", dependencies: ["CCrypto"], swiftSettings: strict),
         .target(name: "Platform", swiftSettings: settings),
-        .target(name: "StorageEngine", swiftSettings: strict),
+        .target(name: "StorageEngine", dependencies: ["ByteCodec"], swiftSettings: strict),
         .target(name: "BoltDatabase", dependencies: ["Platform"], swiftSettings: strict),
         .target(name: "MVCC", dependencies: ["StorageEngine", "ByteCodec"], swiftSettings: settings),
 
@@ -124,7 +124,9 @@ let package = Package(
         .target(name: "PlatformPOSIX", dependencies: ["Platform"], swiftSettings: settings),
         .target(name: "PlatformSimulation", dependencies: ["Platform"], swiftSettings: settings),
         .systemLibrary(name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
-        .target(name: "LMDBEngine", dependencies: ["StorageEngine", "CLMDB", "CProcess"], swiftSettings: strict),
+        .target(
+            name: "LMDBEngine", dependencies: ["StorageEngine", "ByteCodec", "CLMDB", "CProcess"], swiftSettings: strict
+        ),
         .systemLibrary(name: "CRocksDB", pkgConfig: "rocksdb", providers: [.apt(["librocksdb-dev"])]),
         .target(name: "RocksDBEngine", dependencies: ["StorageEngine", "CRocksDB", "CProcess"], swiftSettings: strict),
         .target(

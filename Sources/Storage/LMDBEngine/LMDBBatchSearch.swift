@@ -1,3 +1,4 @@
+import ByteCodec
 import CLMDB
 import StorageEngine
 
@@ -154,7 +155,7 @@ import StorageEngine
             let head = head(probe, in: lane.page)
             let isAfter =
                 unsafe head == soughtHead
-                ? compareKeys(key(of: node(probe, in: lane.page)), sought) > 0 : head > soughtHead
+                ? compareBytes(key(of: node(probe, in: lane.page)), sought) > 0 : head > soughtHead
             if isAfter { (high, probe) = (probe, probe &- step) } else { (low, probe) = (probe, probe &+ step) }
             step &*= 2
         }
@@ -173,7 +174,7 @@ import StorageEngine
     private func value(
         _ node: Int, _ page: Int, _ sought: UnsafeRawBufferPointer, _ readAhead: inout Int
     ) -> UnsafeRawBufferPointer? {
-        guard unsafe compareKeys(key(of: node), sought) == 0 else { return nil }
+        guard unsafe compareBytes(key(of: node), sought) == 0 else { return nil }
         let count = number(at: node) | number(at: node + 2) << 16
         var start = node + Self.nodeHeaderBytes + sought.count
         switch UInt16(number(at: node + 4)) {

@@ -1,3 +1,4 @@
+import ByteCodec
 import CLMDB
 import StorageEngine
 
@@ -67,7 +68,7 @@ import StorageEngine
         while more {
             if unsafe environment.fits(rows.key) {
                 if !isPastEnd, let lastKey {
-                    isPastEnd = unsafe lastKey.withUnsafeBytes { unsafe compareKeys($0, rows.key) < 0 }
+                    isPastEnd = unsafe lastKey.withUnsafeBytes { unsafe compareBytes($0, rows.key) < 0 }
                 }
                 unsafe try write(rows, database, cursor, isPastEnd: isPastEnd)
             } else {

@@ -1,3 +1,4 @@
+import ByteCodec
 import StorageEngine
 
 #if canImport(Glibc)
@@ -267,7 +268,7 @@ import StorageEngine
     }
 
     private func compare(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer, _ isInteger: Bool) -> Int {
-        guard isInteger else { return unsafe compareKeys(a, b) }
+        guard isInteger else { return unsafe compareBytes(a, b) }
         let (first, second) = unsafe (a.load64(0), b.load64(0))
         return first < second ? -1 : (first == second ? 0 : 1)
     }

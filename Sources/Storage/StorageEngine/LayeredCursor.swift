@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// A cursor over a table of a view, which merges the view's layers. Only one thread may use it. It keeps the layers
 /// alive.
 ///
@@ -99,7 +101,7 @@
         let found = unsafe engine.key
         unsafe engineKey = unsafe found
         current = .engine
-        return unsafe keysAreEqual(found, key)
+        return unsafe haveEqualBytes(found, key)
     }
 
     package func first() -> Bool {
@@ -237,7 +239,7 @@
     /// Less than 0 if `key` comes before `best` in the cursor's direction.
     private func precedence(of key: UnsafeRawBufferPointer, over best: UnsafeRawBufferPointer?) -> Int {
         guard let best = unsafe best else { return -1 }
-        let order = unsafe compareKeys(key, best)
+        let order = unsafe compareBytes(key, best)
         return isForward ? order : -order
     }
 }

@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// One table of a ``TreeSet``: a B+tree of rows in key order, made of plain pointers.
 ///
 /// This value is one version of a tree. Versions share nodes, and only the epoch that created a node changes it in
@@ -38,7 +40,7 @@
             self = OrderedTree(root: leaf, edge: leaf, height: 1, count: 1, byteCount: row.byteCount)
             return
         }
-        let isAppend = unsafe compareKeys(edge.row(edge.count - 1).key, key) < 0
+        let isAppend = unsafe compareBytes(edge.row(edge.count - 1).key, key) < 0
         if isAppend {
             count += 1
             byteCount += row.byteCount
@@ -127,7 +129,7 @@
                 split(
                     childAt: index, of: node, isLeaf: childIsLeaf, lower: index > 0 ? node.row(index - 1) : lower,
                     upper: index < node.count - 1 ? node.row(index) : upper, epoch: epoch, in: arena)
-                if unsafe compareKeys(node.row(index).key, key) <= 0 { index += 1 }
+                if unsafe compareBytes(node.row(index).key, key) <= 0 { index += 1 }
             }
             if index > 0 { lower = node.row(index - 1) }
             if index < node.count - 1 {
@@ -139,7 +141,7 @@
         }
         let index = unsafe node.lowerBound(key, rowCount: node.count)
         byteCount += row.byteCount
-        if index < node.count, unsafe keysAreEqual(node.row(index).key, key) {
+        if index < node.count, unsafe haveEqualBytes(node.row(index).key, key) {
             byteCount -= node.row(index).byteCount
             node.replaceRow(index, row)
         } else {

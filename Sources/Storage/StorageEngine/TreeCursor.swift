@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// A position in one tree of a ``TreeSet``. The cursor does not see changes that were made after it.
 ///
 /// After a move that returned false, the cursor has no position, and `next` and `previous` return false until the next
@@ -34,7 +36,7 @@ package struct TreeCursor: @unchecked Sendable {
     }
 
     /// Moves to exactly this key; false if there is none.
-    mutating func find(_ key: UnsafeRawBufferPointer) -> Bool { unsafe seek(key) && keysAreEqual(row.key, key) }
+    mutating func find(_ key: UnsafeRawBufferPointer) -> Bool { unsafe seek(key) && haveEqualBytes(row.key, key) }
 
     /// Moves to the last key that is less; false if there is none.
     package mutating func seekBefore(_ key: UnsafeRawBufferPointer) -> Bool {

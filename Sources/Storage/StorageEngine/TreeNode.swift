@@ -1,10 +1,4 @@
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#else
-    import Darwin
-#endif
+internal import ByteCodec
 
 /// A key and its value, or a tombstone, in an arena. It never changes and never moves.
 ///
@@ -149,7 +143,7 @@
             let half = left >> 1
             let middle = low + half
             let other = unsafe heads[middle]
-            if unsafe other < head || (other == head && compareKeys(row(middle).key, key) < 0) {
+            if unsafe other < head || (other == head && compareBytes(row(middle).key, key) < 0) {
                 low = middle + 1
                 left -= half + 1
             } else {
@@ -164,7 +158,7 @@
         let index = unsafe lowerBound(key, rowCount: count)
         guard index < count else { return nil }
         let row = row(index)
-        return unsafe keysAreEqual(row.key, key) ? row : nil
+        return unsafe haveEqualBytes(row.key, key) ? row : nil
     }
 
     /// The child of this inner node in whose range `key` lies.
@@ -176,7 +170,7 @@
             let half = left >> 1
             let middle = low + half
             let other = unsafe heads[middle]
-            if unsafe other < head || (other == head && compareKeys(row(middle).key, key) <= 0) {
+            if unsafe other < head || (other == head && compareBytes(row(middle).key, key) <= 0) {
                 low = middle + 1
                 left -= half + 1
             } else {
@@ -266,14 +260,14 @@
     ///   - upper: the range ends here; nil for no bound.
     func setRange(from lower: TreeRow?, to upper: TreeRow?, isLeaf: Bool) {
         guard let lower, let upper else { return setSkip(0, isLeaf: isLeaf) }
-        unsafe setSkip(sharedPrefix(lower.key, upper.key), isLeaf: isLeaf)
+        unsafe setSkip(sharedPrefixCount(lower.key, upper.key), isLeaf: isLeaf)
     }
 
     /// Updates the node after its range was extended to `bound`; nil for no bound.
     func widenRange(to bound: TreeRow?, isLeaf: Bool) {
         let rowCount = isLeaf ? count : count - 1
         guard let bound, rowCount > 0 else { return setSkip(0, isLeaf: isLeaf) }
-        unsafe setSkip(min(skip, sharedPrefix(row(0).key, bound.key)), isLeaf: isLeaf)
+        unsafe setSkip(min(skip, sharedPrefixCount(row(0).key, bound.key)), isLeaf: isLeaf)
     }
 
     private func setSkip(_ skip: Int, isLeaf: Bool) {
@@ -306,28 +300,4 @@
         unsafe other.heads.update(from: heads + index, count: rowCount - index)
         unsafe other.rows.update(from: rows + index, count: rowCount - index)
     }
-}
-
-/// Compares keys byte by byte; a prefix is less.
-/// - Returns: a number less than, equal to or greater than 0, as `a` is to `b`.
-package func compareKeys(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
-    let shared = min(a.count, b.count)
-    if shared > 0, let left = a.baseAddress, let right = b.baseAddress {
-        let order = unsafe memcmp(left, right, shared)
-        if order != 0 { return Int(order) }
-    }
-    return a.count - b.count
-}
-
-func keysAreEqual(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Bool {
-    guard a.count == b.count else { return false }
-    guard let left = a.baseAddress, let right = b.baseAddress else { return true }
-    return unsafe memcmp(left, right, a.count) == 0
-}
-
-private func sharedPrefix(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
-    let limit = min(a.count, b.count)
-    var index = 0
-    while index < limit, unsafe a[index] == b[index] { index += 1 }
-    return index
 }

@@ -6,30 +6,6 @@
     import Darwin
 #endif
 
-/// Compares `a` with `b` in lexicographic order.
-/// - Returns: a number less than, equal to or greater than zero.
-func compareBytes(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
-    let common = min(a.count, b.count)
-    if common > 0 {
-        let order = unsafe memcmp(a.baseAddress!, b.baseAddress!, common)
-        if order != 0 { return Int(order) }
-    }
-    return a.count - b.count
-}
-
-func sharedPrefixCount(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
-    let limit = min(a.count, b.count)
-    var count = 0
-    while count + 8 <= limit,
-        unsafe a.loadUnaligned(fromByteOffset: count, as: UInt64.self)
-            == b.loadUnaligned(fromByteOffset: count, as: UInt64.self)
-    {
-        count += 8
-    }
-    while count < limit, unsafe a[count] == b[count] { count += 1 }
-    return count
-}
-
 func containsZero(_ bytes: UnsafeRawBufferPointer) -> Bool {
     guard let base = bytes.baseAddress else { return false }
     return unsafe memchr(base, 0, bytes.count) != nil

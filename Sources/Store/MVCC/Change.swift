@@ -52,9 +52,8 @@ package struct Change: Equatable, Sendable {
     /// Starts loading a change, if there is one at this place. Another thread has written it.
     package func prefetch(at place: Int, withValue: Bool) {
         guard place < entries.count else { return }
-        let (key, value) = unsafe (entries[place].key, entries[place].record.value)
-        prefetchMemory(at: UInt(bitPattern: key.baseAddress), bytes: Swift.min(key.count, 128))
-        if withValue { prefetchMemory(at: UInt(bitPattern: value.baseAddress), bytes: Swift.min(value.count, 1_024)) }
+        unsafe prefetchStart(of: entries[place].key)
+        if withValue { unsafe prefetchStart(of: entries[place].record.value) }
     }
 
     @inline(__always)

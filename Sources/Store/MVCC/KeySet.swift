@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// A set of keys, kept as ranges that neither overlap nor touch, in the order of keys. Whether a key or a range is in
 /// it takes one binary search, however many ranges it was made of.
 package struct KeySet: Hashable, Sendable {

@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// A key with its value at some revision.
 package struct KeyValue: Hashable, Sendable {
     package var key: [UInt8]

@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// Receives the pairs of a range one by one. A server writes them directly into its answer.
 package protocol RangeVisitor {
     /// Receives a pair. Its bytes are valid only during the call.

@@ -1,3 +1,4 @@
+internal import ByteCodec
 internal import StorageEngine
 
 /// Verifies all rows of a state that is in use, in small steps.

@@ -1,3 +1,5 @@
+internal import ByteCodec
+
 /// The steps of a transaction before it changes anything. Like etcd, it first decides all branches, based on the state
 /// before the transaction. Then it checks the operations in these branches, and only then it executes them.
 extension VersionReader {

@@ -3,13 +3,13 @@ private import CByteCodec
 /// Asks the processor to load memory into its caches, without waiting for it. Any address is harmless.
 package func prefetchMemory(at address: UInt, bytes: Int) { martlet_prefetch(address, bytes) }
 
+/// Starts loading the first kilobyte. The processor notices by itself that a longer copy goes on.
+package func prefetchStart(of bytes: UnsafeRawBufferPointer) {
+    prefetchMemory(at: UInt(bitPattern: bytes.baseAddress), bytes: min(bytes.count, 1 << 10))
+}
+
 extension [UInt8] {
-    /// Starts loading the first kilobyte. The processor notices by itself that a longer copy goes on.
-    package func prefetch() {
-        unsafe withUnsafeBytes {
-            prefetchMemory(at: UInt(bitPattern: $0.baseAddress), bytes: Swift.min(count, 1 << 10))
-        }
-    }
+    package func prefetch() { unsafe withUnsafeBytes { unsafe prefetchStart(of: $0) } }
 }
 
 /// Collects pieces of memory, to load them together. The processor translates several addresses at a time only if

@@ -36,7 +36,7 @@ extension [IndexedVersion] {
     @inline(__always)
     func prefetchRecord(_ place: Int) {
         guard indices.contains(place), let record = self[place].record else { return }
-        prefetchMemory(at: UInt(bitPattern: record.baseAddress), bytes: Swift.min(record.count, 1_024))
+        unsafe prefetchStart(of: record)
     }
 
     /// Takes the next version from a list in reverse order.
