@@ -432,8 +432,7 @@ let package = Package(
             name: "EtcdServicesTests",
             dependencies: [
                 "ServerTestSupport", "EtcdServices", "EtcdAPI", "HTTP2", "MVCC", "PeerTransport", "RaftCore",
-                "RaftRuntime", "Replica",
-                "StoreAccess", nioCore,
+                "RaftRuntime", "Replica", "StoreAccess", nioCore, nioEmbedded,
             ],
             swiftSettings: settings),
         .testTarget(

@@ -35,6 +35,12 @@ class Limits(Patient):
         self.expect(OK, self.root.Put(key="a", value="v" * 50_000), self.ab.Range(key="a"))
         self.assertIn("1000 bytes a second", self.ab.Range(key="a")[1])
 
+    def test_lists_that_others_have_made_before_pay_too(self):
+        self.start_with_users("--user-limits=ab:bytes=1KB")
+        self.expect(OK, *(self.root.Put(key=f"a{number}", value="v" * 5_000) for number in range(10)))
+        self.expect(OK, *(caller.Range(key="a", range_end="b") for caller in [self.root] * 3 + [self.ab]))
+        self.assertIn("1000 bytes a second", self.ab.Range(key="a")[1])
+
     def test_reads_that_come_together_and_watches_of_the_past_pay_too(self):
         self.start_with_users("--user-limits=bytes=1KB;root:none")
         self.expect(OK, *(self.root.Put(key=key, value="v" * 50_000) for key in "ak"))

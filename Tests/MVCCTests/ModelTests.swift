@@ -6,6 +6,31 @@ import Testing
 
 /// Random commands on a state and on the model, with reads, flushes, restarts and steps of compaction between them.
 @Suite struct ModelTests {
+    /// Collects pairs. It keeps every run, and uses it again whenever it can.
+    private struct ReusingCollector: RangeVisitor {
+        var pairs: [KeyValue] = []
+        var reuses = 0
+        private var kept: [PairRun: [KeyValue]] = [:]
+        private var announced: (run: PairRun, end: Int)?
+
+        mutating func begin() { (pairs, announced) = ([], nil) }
+
+        mutating func visit(_ pair: BorrowedKeyValue) {
+            pairs.append(KeyValue(pair))
+            if let (run, end) = announced, end == pairs.count { kept[run] = pairs.suffix(run.count) }
+        }
+
+        mutating func reuse(_ run: PairRun) -> Int? {
+            guard let earlier = kept[run] else {
+                announced = (run, pairs.count + run.count)
+                return nil
+            }
+            pairs += earlier
+            reuses += 1
+            return earlier.reduce(0) { $0 + $1.key.count + $1.value.count }
+        }
+    }
+
     private struct Run {
         var source: CommandSource
         var model = Model()
@@ -22,6 +47,7 @@ import Testing
         var time: UInt64 = 0
         /// Views kept, with what the model was at their time.
         var views: [(ReadView, Model)] = []
+        var collector = ReusingCollector()
 
         init(seed: UInt64) throws {
             source = CommandSource(seed: seed)
@@ -72,7 +98,7 @@ import Testing
         }
 
         mutating func read() throws {
-            let query = source.query()
+            let query = source.random.chance(75) ? source.query() : RangeQuery(KeyRange(key: [0], end: .fromKey))
             let (view, then) =
                 source.random.chance(70) || views.isEmpty
                 ? (try member.state.view, model) : source.random.pick(views)
@@ -80,7 +106,8 @@ import Testing
             let found = try view.result(query)
             #expect(found == expected, "\(query)")
             guard case .success(let whole) = found else { return }
-            var (scan, collector) = (RangeScan(query, head: view.revision), RangeCollector())
+            var scan = RangeScan(query, head: view.revision)
+            collector.begin()
             var summary: RangeSummary?
             while summary == nil {
                 summary = try scan.step(in: view, keysMax: source.random.int(1...3), bytesMax: 50, into: &collector)
@@ -155,11 +182,14 @@ import Testing
     }
 
     @Test(arguments: 0..<16) func `a state answers as the model does, whatever goes on beside it`(part: UInt64) throws {
+        var reuses = 0
         for seed in part * 125..<(part + 1) * 125 {
             var run = try Run(seed: seed)
             for _ in 0..<(seed % 10 == 0 ? 200 : 50) { try run.step() }
             try run.end()
+            reuses += run.collector.reuses
         }
+        #expect(reuses > 100)
     }
 
     @Test func `the front refuses the transactions that the rule refuses`() throws {

@@ -9,15 +9,19 @@ package import StoreAccess
 /// (decision 8).
 package struct KVService: Sendable {
     package let store: LocalStore
+    private let ranges: RangeCalls
 
     /// The greatest number of elements that may be decoded from a transaction's lists. A larger transaction would be
     /// refused anyway.
     private var transactionElementsMax: Int { store.limits.transactionOperationsMax * 4 + 16 }
 
-    package init(store: LocalStore) { self.store = store }
+    /// - Parameter memoryBytes: how much memory the whole member may use.
+    package init(store: LocalStore, memoryBytes: Int) {
+        self.store = store
+        ranges = RangeCalls(store: store, runs: EncodedRuns(limits: .init(bytes: min(48 << 20, memoryBytes / 16))))
+    }
 
     package func register(in methods: inout GRPCMethods) {
-        let ranges = RangeCalls(store: store)
         methods.register(.range, .unary { call, message in ranges.answer(call, message) })
         methods.register(.rangeStream, .unary { call, message in ranges.stream(call, message) })
         methods.register(.put, .unary { call, message in put(call, message) })

@@ -16,8 +16,9 @@ final class RangeCalls: Sendable {
 
     private let store: LocalStore
     private let sizes = RangeSizes()
+    private let runs: EncodedRuns
 
-    init(store: LocalStore) { self.store = store }
+    init(store: LocalStore, runs: EncodedRuns) { (self.store, self.runs) = (store, runs) }
 
     /// Some pairs as a part of a `RangeResponse`. The last piece also has its other fields.
     private struct Piece {
@@ -30,7 +31,7 @@ final class RangeCalls: Sendable {
         _ scan: consuming RangeScan, in view: StoreView, keys: Int = StoreClient.keysOnLoopMax, bytes: Int = pieceBytes
     ) throws(StoreError) -> Piece {
         let isMany = scan.query.range.end != .single && !scan.query.countOnly
-        var encoder = RangeEncoder(capacity: isMany ? sizes.expected : 512)
+        var encoder = RangeEncoder(capacity: isMany ? sizes.expected : 512, runs: runs)
         let summary = try view.step(&scan, keysMax: keys, bytesMax: bytes, into: &encoder)
         if let summary {
             WireRangeResponseStream.finish(
@@ -68,6 +69,7 @@ final class RangeCalls: Sendable {
                 call.finish(GRPCStatus(error))
             }
         }
+        if query.range.end != .single { runs.begin(on: call.eventLoop) }
         let client = store.client(on: call.eventLoop)
         if query.isSerializable { return proceed(.success(client.view(as: call.caller))) }
         client.read(as: call.caller, proceed)
@@ -173,34 +175,4 @@ private final class RangeSizes: Sendable {
     func note(_ count: Int) {
         bytes.store(max(Self.least, min(max(count + 64, expected / 2), Self.most)), ordering: .relaxed)
     }
-}
-
-/// Writes the pairs into the answer while the range is being read.
-private struct RangeEncoder: RangeVisitor {
-    var output: BufferOutput
-
-    /// The greatest size of a pair's tag and length.
-    private static let pairHeadBytesMax = 11
-
-    init(capacity: Int) { output = BufferOutput(buffer: ByteBufferAllocator().buffer(capacity: capacity)) }
-
-    mutating func visit(_ pair: BorrowedKeyValue) {
-        let wire = WireKeyValue(pair)
-        let size = wire.encodedSize
-        output.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: size + Self.pairHeadBytesMax) { memory in
-            var writer = WireWriter(memory)
-            writer.delimited(WireRangeResponseStream.pairField, size)
-            wire.encode(into: &writer)
-            return writer.count
-        }
-    }
-}
-
-/// Writes directly into a network buffer.
-private struct BufferOutput: WireOutput {
-    var buffer: ByteBuffer
-
-    mutating func append(byte: UInt8) { buffer.writeInteger(byte) }
-    mutating func append(raw: UnsafeRawBufferPointer) { buffer.writeBytes(raw) }
-    mutating func reserve(_ count: Int) { buffer.reserveCapacity(minimumWritableBytes: count) }
 }

@@ -435,7 +435,7 @@ extension GRPCMethods {
     /// All of etcd's services.
     fileprivate init(_ store: LocalStore, _ changes: MemberChanges, _ configuration: ServerConfiguration) {
         self.init()
-        KVService(store: store).register(in: &self)
+        KVService(store: store, memoryBytes: MemoryLimit.bytes).register(in: &self)
         LeaseService(store: store).register(in: &self)
         ClusterService(changes: changes).register(in: &self)
         MaintenanceService(store: store).register(in: &self)

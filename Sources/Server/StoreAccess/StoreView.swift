@@ -318,4 +318,10 @@ private struct CountingVisitor<Visitor: RangeVisitor>: RangeVisitor {
         bytes += pair.key.count + pair.value.count
         visitor.pointee.visit(pair)
     }
+
+    mutating func reuse(_ run: PairRun) -> Int? {
+        let reused = visitor.pointee.reuse(run)
+        bytes += reused ?? 0
+        return reused
+    }
 }

@@ -4,6 +4,13 @@ internal import ByteCodec
 package protocol RangeVisitor {
     /// Receives a pair. Its bytes are valid only during the call.
     mutating func visit(_ pair: BorrowedKeyValue)
+    /// Announces the next pairs. A visitor that has kept them from an earlier range can spare the store the reading.
+    /// - Returns: the size of their keys and values, if it has used what it kept. Otherwise the pairs follow.
+    mutating func reuse(_ run: PairRun) -> Int?
+}
+
+extension RangeVisitor {
+    package func reuse(_ run: PairRun) -> Int? { nil }
 }
 
 /// A visitor that stores all pairs.
@@ -102,7 +109,17 @@ package struct RangeScan: Sendable {
         let withValues = isSorted ? query.sortTarget == .value : !query.keysOnly
         var rest = query.range
         let values = withValues ? min(budget.keys, needsAll ? .max : Int(limit - accepted)) : 0
-        let isAtEnd = try unsafe reader.scan(query.range, at: revision, values: values) {
+        func skip(_ page: IndexPage) -> Int? {
+            guard withValues, !isSorted, !hasFilters, !budget.isSpent, let run = PairRun.of(page, at: revision),
+                run.count <= min(budget.keys, Int(limit - accepted)), let bytes = visitor.reuse(run)
+            else { return nil }
+            passed += Int64(run.count)
+            accepted += Int64(run.count)
+            budget.keys -= run.count
+            budget.bytes -= bytes
+            return run.count
+        }
+        let isAtEnd = try unsafe reader.scan(query.range, at: revision, values: values, skips: skip) {
             key, version throws(StateError) in
             // The pair that only shows that there are more needs no step of its own.
             let isLast = accepted == limit && !needsAll && !hasFilters

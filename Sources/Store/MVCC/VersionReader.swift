@@ -73,11 +73,14 @@ struct VersionReader {
     }
 
     /// Calls `body` with each key of the range that exists at `revision`, in the order of the keys.
-    /// - Parameter values: how many values `body` will probably read.
+    /// - Parameters:
+    ///   - values: how many values `body` will probably read.
+    ///   - skips: is asked for each page that is wholly in the range. It may return a number of keys, if it has dealt
+    ///     with all of them. Then `body` is not called for these.
     /// - Returns: false as soon as `body` does.
     @discardableResult
     func scan(
-        _ range: KeyRange, at revision: Int64, values: Int = 0,
+        _ range: KeyRange, at revision: Int64, values: Int = 0, skips: (IndexPage) -> Int? = { _ in nil },
         _ body: (UnsafeRawBufferPointer, IndexedVersion) throws(StateError) -> Bool
     ) throws(StateError) -> Bool {
         if case .single = range.end {
@@ -90,6 +93,10 @@ struct VersionReader {
         var values = values
         var (places, versions): ([Int], [IndexedVersion]) = ([], [])
         return try index.forEachPage(in: range) { page, all throws(StateError) in
+            if all.count == page.count, let skipped = skips(page) {
+                values -= skipped
+                return true
+            }
             var rest = all
             while !rest.isEmpty {
                 places.removeAll(keepingCapacity: true)

@@ -108,8 +108,14 @@ struct IndexPage: Sendable {
         return IndexedVersion(change: changes[last], attributes: last + 1 == Int(ends[place]) ? attributes[place] : nil)
     }
 
+    /// The change of that version alone.
+    func visibleChange(_ place: Int, at revision: Int64) -> IndexedChange? {
+        guard let last = history(place, upTo: revision).last, changes[last].isPut else { return nil }
+        return changes[last]
+    }
+
     func liveCount(_ places: Range<Int>, at revision: Int64) -> Int {
-        places.count { place in history(place, upTo: revision).last.map { changes[$0].isPut } ?? false }
+        places.count { visibleChange($0, at: revision) != nil }
     }
 
     /// The oldest revision, and the newest one that has created or deleted a key.
