@@ -210,7 +210,7 @@ let package = Package(
                 nioCore, nioPosix,
             ], swiftSettings: settings),
         .target(
-            name: "EtcdGateway", dependencies: ["EtcdAPI", "HTTP2", "HTTPServer", nioCore, swiftProtobuf],
+            name: "EtcdGateway", dependencies: ["EtcdAPI", "HTTP2", "HTTPServer", nioCore, nioPosix, swiftProtobuf],
             swiftSettings: settings),
         .target(
             name: "MartletConfiguration",

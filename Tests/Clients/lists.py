@@ -1,7 +1,9 @@
 """RangeStream, and ranges and histories that are read in pieces."""
 
+import os
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from support import http2, protobuf
 from support.processes import MARTLET, Member, scratch
@@ -104,6 +106,42 @@ class Lists(unittest.TestCase):
                 for answer in (alone, parse(get(parse(get(transaction, 3)), 1))):
                     self.assertTrue(keys(answer) == expected)
                     self.assertEqual((get(answer, 3), get(answer, 4)), ("limit" in options, len(KEYS)))
+
+    def test_lists_that_repeat_show_every_change(self):
+        expected = {key.replace(b"k", b"r"): b"first" for key in KEYS[:120]}
+        self.call("Txn", txn_request(success=[op_put(*pair) for pair in expected.items()]))
+        for number, key in enumerate(list(expected)):
+            for _ in range(3):
+                pairs = map(parse, self.call("Range", range_request(b"r", b"s"))[2])
+                self.assertEqual({get(pair, 1): get(pair, 5) for pair in pairs}, expected)
+            if number % 3 == 0:
+                self.call("DeleteRange", protobuf.delete_request(key))
+                del expected[key]
+            else:
+                key += b"new" * (number % 3 - 1)
+                self.call("Put", put_request(key, b"second"))
+                expected[key] = b"second"
+
+
+class Neighbours(unittest.TestCase):
+    def test_calls_are_answered_while_the_gateway_converts_a_long_list(self):
+        member = Member(MARTLET, "neighbours", scratch("neighbours")).start()
+        self.addCleanup(member.kill)
+        # One on each event loop.
+        connections = [self.enterContext(http2.Connection(member.client_port)) for _ in range(2 * os.cpu_count())]
+        for group in range(3_000):
+            connections[0].call(KV + "Txn", txn_request(success=[op_put(b"%d" % group + key) for key in KEYS[:125]]))
+
+        longest, began = 0, time.monotonic()
+        with ThreadPoolExecutor() as threads:
+            answer = threads.submit(member.http, "/v3/kv/range", "POST", '{"key":"AA==","range_end":"AA=="}', 60)
+            while not answer.done():
+                for connection in connections:
+                    asked = time.monotonic()
+                    connection.call(KV + "Range", range_request(b"other"))
+                    longest = max(longest, time.monotonic() - asked)
+        self.assertLess(longest, (time.monotonic() - began) / 4)
+        self.assertEqual(answer.result()[1].count('"key"'), 375_000)
 
 
 class Histories(unittest.TestCase):

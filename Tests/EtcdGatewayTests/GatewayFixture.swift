@@ -26,6 +26,7 @@ final class GatewayFixture: Sendable {
     }
 
     let journal = Journal()
+    let converters = NIOThreadPool(numberOfThreads: 1)
     let gateway: Gateway
     let http: HTTP1Server
     let grpc: GRPCServer
@@ -36,13 +37,15 @@ final class GatewayFixture: Sendable {
         _ changeLimits: (inout GatewayLimits) -> Void = { _ in }, _ changeHTTP: (inout HTTP1Limits) -> Void = { _ in },
         requestTimeout: TimeAmount = .seconds(5)
     ) async throws {
+        converters.start()
         var limits = GatewayLimits()
         limits.deadlineAllowance = .zero
         changeLimits(&limits)
         var httpLimits = HTTP1Limits()
         changeHTTP(&httpLimits)
         let gateway = Gateway(
-            eventLoops: Array(Self.group.makeIterator()), limits: limits, requestTimeout: requestTimeout)
+            eventLoops: Array(Self.group.makeIterator()), converters: converters, limits: limits,
+            requestTimeout: requestTimeout)
         self.gateway = gateway
         var router = HTTPRouter(access: AccessRules())
         gateway.register(in: &router)
@@ -64,6 +67,7 @@ final class GatewayFixture: Sendable {
         try await channel.close()
         http.drain()
         grpc.drain(deadline: .now())
+        try await converters.shutdownGracefully()
     }
 
     /// Requests and answers of the services are of the right kind as far as they go: all of their fields are optional.

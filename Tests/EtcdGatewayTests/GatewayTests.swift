@@ -1,5 +1,7 @@
+import Dispatch
 import HTTPServer
 import NIOCore
+import NIOPosix
 import TestSupport
 import Testing
 
@@ -125,6 +127,25 @@ import Testing
             #expect(try first.answer().status == 504)
             second.post("/v3/kv/put", "{}")
             #expect(try second.answer().status == 200)
+        }
+    }
+
+    @Test func `large answers wait for another thread, and too many of them stop new calls`() async throws {
+        try await Self.with({ ($0.answerOnLoopBytesMax, $0.convertingBytesMax) = (1, 3) }) { fixture in
+            let gate = DispatchSemaphore(value: 0)
+            fixture.converters.submit { _ in gate.wait() }
+            let (first, second) = (try RawClient(port: fixture.port), try RawClient(port: fixture.port))
+            let other = try RawClient(port: fixture.port)
+            func put() throws -> Int {
+                other.post("/v3/kv/put", "{}")
+                return try other.answer().status
+            }
+            first.post("/v3/kv/range", "{}")
+            #expect(try (0..<20).allSatisfy { _ in try put() == 200 })
+            second.post("/v3/kv/range", "{}")
+            #expect(try (0..<10_000).contains { _ in try put() == 429 })
+            gate.signal()
+            #expect(try [first.answer().status, second.answer().status, put()] == [200, 200, 200])
         }
     }
 

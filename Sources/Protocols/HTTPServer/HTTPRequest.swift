@@ -1,5 +1,6 @@
 import Encodings
 package import NIOCore
+import Synchronization
 package import TransportSecurity
 
 /// A request over HTTP/1.1, or one over HTTP/2 that is not gRPC.
@@ -79,10 +80,13 @@ extension HTTPRequest {
     package var wantsEvents: Bool { method == "GET" && accepts("text/event-stream") }
 }
 
-/// Reports to the handler of a request that its client has gone. Use it only on the request's event loop.
+/// Reports to the handler of a request that its client has gone. Change it only on the request's event loop.
 package final class RequestCancellation: @unchecked Sendable {
     private var handler: (() -> Void)?
-    package private(set) var isCancelled = false
+    private let cancelled = Atomic(false)
+
+    /// For any thread.
+    package var isCancelled: Bool { cancelled.load(ordering: .relaxed) }
 
     /// Calls `body` once when the client goes; at once if it has already gone.
     package func onCancel(_ body: @escaping () -> Void) {
@@ -90,8 +94,7 @@ package final class RequestCancellation: @unchecked Sendable {
     }
 
     package func cancel() {
-        guard !isCancelled else { return }
-        isCancelled = true
+        guard !cancelled.exchange(true, ordering: .relaxed) else { return }
         let body = handler
         handler = nil
         body?()

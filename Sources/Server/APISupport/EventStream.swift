@@ -12,7 +12,7 @@ package final class EventStream: HTTPStreamReceiver, LongCall, EventReader {
     /// Who listens.
     package let caller: Caller
     private let answer: any HTTPStreamAnswer
-    private let open: OpenWatches
+    private let open: OpenCalls
     private let limits: HTTPAPILimits
     private var hasPlace = false
     private var hasBegun = false
@@ -24,7 +24,7 @@ package final class EventStream: HTTPStreamReceiver, LongCall, EventReader {
     private var drained: (() -> Void)?
 
     package init(
-        _ answer: any HTTPStreamAnswer, open: OpenWatches, _ client: StoreClient, as caller: Caller,
+        _ answer: any HTTPStreamAnswer, open: OpenCalls, _ client: StoreClient, as caller: Caller,
         limits: HTTPAPILimits = HTTPAPILimits()
     ) {
         self.answer = answer

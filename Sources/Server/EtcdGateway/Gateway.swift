@@ -2,6 +2,7 @@ import EtcdAPI
 package import HTTP2
 package import HTTPServer
 package import NIOCore
+package import NIOPosix
 
 /// etcd's JSON gateway. Each path calls a gRPC method of this member, over a connection within the process, so that no
 /// service needs a second implementation.
@@ -10,10 +11,13 @@ package final class Gateway: Sendable {
     private let requestTimeout: TimeAmount
     private let loops: [GatewayLoop]
 
-    package init(eventLoops: [any EventLoop], limits: GatewayLimits, requestTimeout: TimeAmount) {
+    /// - Parameter converters: write large answers as JSON, so that the event loops' other clients do not wait.
+    package init(
+        eventLoops: [any EventLoop], converters: NIOThreadPool, limits: GatewayLimits, requestTimeout: TimeAmount
+    ) {
         self.limits = limits
         self.requestTimeout = requestTimeout
-        loops = eventLoops.map { GatewayLoop(eventLoop: $0, limits: limits) }
+        loops = eventLoops.map { GatewayLoop(eventLoop: $0, converters: converters, limits: limits) }
     }
 
     /// Sets the server whose methods are called. Call this before requests can arrive.
@@ -76,16 +80,10 @@ package final class Gateway: Sendable {
         loop(eventLoop).call(
             route.method.rawValue, message, timeout: timeout, metadata: metadata(of: request, on: eventLoop),
             request.cancellation
-        ) { result in
+        ) { [self] result in
             switch result {
             case .failure(let status): respond(status.httpResponse)
-            case .success(let answer):
-                do {
-                    respond(
-                        HTTPResponse(status: 200, contentType: "application/json", body: try route.encode(answer)))
-                } catch {
-                    respond(GRPCStatus(.internalError, "the answer cannot be written as JSON: \(error)").httpResponse)
-                }
+            case .success(let answer): loop(eventLoop).convert(answer, of: route, request.cancellation, respond)
             }
         }
     }

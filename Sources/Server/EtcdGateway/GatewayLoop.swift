@@ -1,12 +1,14 @@
 import HTTP2
 import HTTPServer
 import NIOCore
+import NIOPosix
 
 /// One event loop's connection to the server's methods, with limits for the open calls. The connection is opened when
 /// it is first needed, and again after it has broken. Use it only on its event loop.
 final class GatewayLoop: @unchecked Sendable {
     let eventLoop: any EventLoop
     let clients = ForwardedClients()
+    private let converters: NIOThreadPool
     private let limits: GatewayLimits
     private var server: GRPCServer?
     private var connection: GRPCClientConnection?
@@ -14,10 +16,12 @@ final class GatewayLoop: @unchecked Sendable {
     private var isConnecting = false
     private var calls = 0
     private var callBytes = 0
+    private var convertingBytes = 0
     private var streams = 0
 
-    init(eventLoop: any EventLoop, limits: GatewayLimits) {
+    init(eventLoop: any EventLoop, converters: NIOThreadPool, limits: GatewayLimits) {
         self.eventLoop = eventLoop
+        self.converters = converters
         self.limits = limits
     }
 
@@ -32,7 +36,9 @@ final class GatewayLoop: @unchecked Sendable {
         _ completion: @escaping @Sendable (Result<ByteBuffer, GRPCStatus>) -> Void
     ) {
         let size = message.readableBytes
-        guard calls < limits.callsMax, callBytes + size <= limits.callBytesMax else {
+        guard calls < limits.callsMax, callBytes + size <= limits.callBytesMax,
+            convertingBytes <= limits.convertingBytesMax
+        else {
             return completion(.failure(GRPCStatus(.resourceExhausted, "etcdserver: too many requests")))
         }
         calls += 1
@@ -49,6 +55,28 @@ final class GatewayLoop: @unchecked Sendable {
                 let call = connection.unary(path, message, timeout: timeout, metadata: metadata, completion: done)
                 cancellation.onCancel { call.cancel() }
             }
+        }
+    }
+
+    /// Writes the answer of a call as JSON: a large one on another thread.
+    func convert(
+        _ answer: ByteBuffer, of route: GatewayRoute, _ cancellation: RequestCancellation,
+        _ respond: @escaping @Sendable (HTTPResponse) -> Void
+    ) {
+        @Sendable func response() -> HTTPResponse {
+            guard !cancellation.isCancelled else { return GRPCStatus(.cancelled, "context canceled").httpResponse }
+            do {
+                return HTTPResponse(status: 200, contentType: "application/json", body: try route.encode(answer))
+            } catch {
+                return GRPCStatus(.internalError, "the answer cannot be written as JSON: \(error)").httpResponse
+            }
+        }
+        let size = answer.readableBytes
+        guard size > limits.answerOnLoopBytesMax else { return respond(response()) }
+        convertingBytes += size
+        converters.runIfActive(eventLoop: eventLoop, response).whenComplete { [self] result in
+            convertingBytes -= size
+            respond((try? result.get()) ?? GRPCStatus(.unavailable, "etcdserver: server stopped").httpResponse)
         }
     }
 

@@ -31,6 +31,7 @@ final class ClientPorts: Sendable {
         var store: LocalStore
         var readiness: Readiness
         var eventLoops: [any EventLoop]
+        var workers: StoreWorkers
         var discovery: Discovery
         var httpAPI: APIRoutes
         /// Told for each scrape.
@@ -84,8 +85,8 @@ final class ClientPorts: Sendable {
         let metrics = MetricsRegistry()
         let health = HealthCounts()
         let gateway = Gateway(
-            eventLoops: parts.eventLoops, limits: Self.gatewayLimits(configuration),
-            requestTimeout: store.requestTimeout)
+            eventLoops: parts.eventLoops, converters: parts.workers.converters,
+            limits: Self.gatewayLimits(configuration), requestTimeout: store.requestTimeout)
 
         func registerStatus(in router: inout HTTPRouter) {
             HealthRoutes(store: store, readiness: readiness, counts: health).register(in: &router)

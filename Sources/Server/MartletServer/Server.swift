@@ -207,7 +207,7 @@ package final class Server: Sendable {
             clientPorts = ClientPorts(
                 ClientPorts.Parts(
                     methods: GRPCMethods(store, changes, configuration), store: store, readiness: readiness,
-                    eventLoops: eventLoops, discovery: discovery,
+                    eventLoops: eventLoops, workers: workers, discovery: discovery,
                     httpAPI: APIRoutes(store: store, eventLoops: eventLoops),
                     peers: { PeerMetrics.families(transport.statistics, own: store.memberID) },
                     admin: AdminRoutes(
@@ -377,8 +377,9 @@ package final class Server: Sendable {
         waitForClients(until: deadline)
         replica.node.stop()
         discovery.shutdown()
-        try? group.syncShutdownGracefully()
+        // The workers hand their results to the event loops.
         workers.stop()
+        try? group.syncShutdownGracefully()
         store.security.audit?.stop()
     }
 }

@@ -14,7 +14,8 @@ package struct APIRoutes: Sendable {
     let store: LocalStore
     package let limits: HTTPAPILimits
     let keys: KeyOperations
-    private let open: PerEventLoop<OpenWatches>
+    private let open: PerEventLoop<OpenCalls>
+    private let lists: PerEventLoop<OpenCalls>
 
     package init(
         store: LocalStore, eventLoops: [any EventLoop], limits: HTTPAPILimits = HTTPAPILimits()
@@ -22,10 +23,11 @@ package struct APIRoutes: Sendable {
         self.store = store
         self.limits = limits
         keys = KeyOperations(store: store)
-        open = PerEventLoop(eventLoops) { _ in OpenWatches(countMax: limits.watchesOfLoopMax) }
+        open = PerEventLoop(eventLoops) { _ in OpenCalls(countMax: limits.watchesOfLoopMax) }
+        lists = PerEventLoop(eventLoops) { _ in OpenCalls(countMax: limits.listsOfLoopMax) }
     }
 
-    func openWatches(on eventLoop: any EventLoop) -> OpenWatches { open[eventLoop] }
+    func openWatches(on eventLoop: any EventLoop) -> OpenCalls { open[eventLoop] }
 
     /// The number of open long polls and event streams.
     package var openWatchCount: Int { open.all.reduce(0) { $0 + $1.count } }
@@ -45,6 +47,37 @@ package struct APIRoutes: Sendable {
                     call.respond(try response(view))
                 } catch {
                     call.fail(error)
+                }
+            }
+        }
+    }
+
+    /// The same for an answer that may be long. It is made on another thread, so the event loop's clients do not wait.
+    func list(
+        _ level: ReadLevel, for call: APICall,
+        _ response: @escaping @Sendable (StoreView) throws(StoreError) -> HTTPResponse
+    ) {
+        let places = lists[call.eventLoop]
+        guard places.enter() else { return call.fail(.tooManyRequests) }
+        let finish = { (response: Result<HTTPResponse, APIError>) in
+            places.leave()
+            switch response {
+            case .success(let response): call.respond(response)
+            case .failure(let error): call.fail(error)
+            }
+        }
+        keys.view(level, for: call) { [store] result in
+            switch result {
+            case .failure(let error): finish(.failure(error))
+            case .success(let view):
+                store.client(on: call.eventLoop).readOffLoop { () throws(StoreError) in
+                    // Much may have changed while the list waited for its turn.
+                    guard !call.request.cancellation.isCancelled else { return APIError.tooManyRequests.response }
+                    guard !store.isMemoryLow else { throw .lowMemory }
+                    try view.requireNoDebt()
+                    return try response(view)
+                } _: { response in
+                    finish(response.mapError { APIError($0) })
                 }
             }
         }

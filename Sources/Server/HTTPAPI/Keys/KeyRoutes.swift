@@ -132,7 +132,7 @@ package struct KeyRoutes: Sendable {
     private static let previewBytesMax = 200
 
     private func list(_ page: KeyPage, _ level: ReadLevel, _ call: APICall) {
-        api.read(level, for: call) { (view) throws(StoreError) in
+        api.list(level, for: call) { (view) throws(StoreError) in
             Self.page(try page.read(in: view, limits: api.limits), of: view)
         }
     }
@@ -140,7 +140,7 @@ package struct KeyRoutes: Sendable {
     private func history(of key: [UInt8], _ items: QueryItems, _ level: ReadLevel, _ call: APICall) throws(APIError) {
         try Self.needKey(key)
         let page = try HistoryPage(key: key, items: items, limits: api.limits)
-        api.read(level, for: call) { (view) throws(StoreError) in Self.page(try page.read(in: view), of: view) }
+        api.list(level, for: call) { (view) throws(StoreError) in Self.page(try page.read(in: view), of: view) }
     }
 
     private static func page(_ json: JSONBuffer, of view: StoreView) -> HTTPResponse {

@@ -11,7 +11,7 @@ final class LongPoll: LongCall {
     private let call: APICall
     private let target: WatchTarget
     private let timeout: TimeAmount
-    private let open: OpenWatches
+    private let open: OpenCalls
     private let client: StoreClient
     private var watch: StoreWatch?
     private var timer: Scheduled<Void>?

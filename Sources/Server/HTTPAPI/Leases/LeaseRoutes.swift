@@ -169,7 +169,7 @@ struct LeaseRoutes: Sendable {
         let level = try ReadLevel(items)
         let prefix = try name(try form(call, ["prefix"]).bytes("prefix"), "prefix (a field of the form)")
         if let response = try api.redirection(of: call.request, items, level) { return call.respond(response) }
-        api.read(level, for: call) { (view) throws(StoreError) in try find(prefix, in: view) }
+        api.list(level, for: call) { (view) throws(StoreError) in try find(prefix, in: view) }
     }
 
     private func find(_ prefix: [UInt8], in view: StoreView) throws(StoreError) -> HTTPResponse {

@@ -10,13 +10,13 @@ final class ServiceLongPoll: LongCall {
     private let routes: ServiceRoutes
     private let query: ListQuery
     private let call: APICall
-    private let open: OpenWatches
+    private let open: OpenCalls
     private let client: StoreClient
     private var signals: [ChangeSignal] = []
     private var timer: Scheduled<Void>?
     private var isOver = false
 
-    init(_ routes: ServiceRoutes, _ query: ListQuery, _ call: APICall, _ open: OpenWatches) {
+    init(_ routes: ServiceRoutes, _ query: ListQuery, _ call: APICall, _ open: OpenCalls) {
         self.routes = routes
         self.query = query
         self.call = call

@@ -12,7 +12,7 @@ package struct ServiceRoutes: Sendable {
     let store: LocalStore
     let registrar: ServiceRegistrar
     let limits: DiscoveryLimits
-    private let open: PerEventLoop<OpenWatches>
+    private let open: PerEventLoop<OpenCalls>
     private let shared: PerEventLoop<SharedLists>
 
     private static let root = "/service"
@@ -23,7 +23,7 @@ package struct ServiceRoutes: Sendable {
         self.store = store
         self.registrar = registrar
         self.limits = limits
-        open = PerEventLoop(eventLoops) { _ in OpenWatches(countMax: limits.waitsOfLoopMax) }
+        open = PerEventLoop(eventLoops) { _ in OpenCalls(countMax: limits.waitsOfLoopMax) }
         shared = PerEventLoop(eventLoops) { _ in SharedLists(bytesMax: limits.sharedListBytesMax) }
     }
 

@@ -1,8 +1,8 @@
 import Synchronization
 
-/// Counts and limits the long polls and event streams that are open on one event loop. Call `enter` and `leave` only on
-/// that event loop.
-package final class OpenWatches: Sendable {
+/// Counts and limits the calls of one kind that are open on one event loop. Call `enter` and `leave` only on that event
+/// loop.
+package final class OpenCalls: Sendable {
     private let countMax: Int
     private let number = Atomic<Int>(0)
     /// The number of open ones. Any thread may read it.
