@@ -302,8 +302,8 @@ class Commands(unittest.TestCase):
 
             def run(*arguments):
                 code, out, err = run_to_end([program, "--endpoints", playing.cluster.members[0].endpoint, *arguments])
-                for port, name in playing.names.items():
-                    out = out.replace(port, name)
+                # Whole words only: an id may contain the digits of a port.
+                out = re.sub(r"\w+", lambda found: playing.names.get(found.group(), found.group()), out)
                 out = re.sub(r'("raft_term":|"RaftTerm" : )\d+', r"\1<term>", out)
                 out = out.replace(" as learner ", " ")  # etcdctl 3.6 says so
                 # A table's cells are as wide as the ports that were in them; ids decide who is first.
