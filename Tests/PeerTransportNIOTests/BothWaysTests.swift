@@ -96,6 +96,17 @@ extension TransportTests {
             }
         }
 
+        @Test func `a member that has no place for a snapshot declines the call, and goes on`() throws {
+            try withHidden(change: { $0.limits.incomingSnapshots = 0 }) { one, two in
+                try #require(eventually { one.isConnected(to: 2) })
+                let outcome = Outcome()
+                one.transport.sendSnapshot(snapshot, from: TestSource([[1]]), completion: outcome.completion)
+                #expect(eventually { outcome.all == [false] })
+                one.send(heartbeat(from: 1, to: 2, 1))
+                #expect(eventually { two.receiver.count == 1 })
+            }
+        }
+
         private var snapshot: Message {
             Message(
                 from: NodeID(1), to: NodeID(2), term: Term(3),

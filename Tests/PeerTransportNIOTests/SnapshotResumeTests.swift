@@ -139,7 +139,8 @@ extension TransportTests {
             let port = two.port
             two.stop()
             #expect(first.ends == [0, 1])
-            two = try TestMember(2, port: port)
+            // The sender may dial before the peers are set.
+            two = try TestMember(2, port: port) { $0.isKnown = { _ in true } }
             let second = TestSink()
             two.receiver.state.withLock { $0.makeSink = { _ in second } }
             two.transport.setPeers([one.address])

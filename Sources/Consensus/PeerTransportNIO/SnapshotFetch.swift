@@ -77,7 +77,8 @@ final class SnapshotFetch: PeerConnectionOwner, @unchecked Sendable {
         snapshot.connectionClosed(reason) { self.finish() }
     }
 
-    private func finish() {
+    /// Completes ``done``. Call it for a fetch that is never started: its promise must not be dropped.
+    func finish() {
         context.unregister(self)
         donePromise.succeed()
     }

@@ -229,7 +229,7 @@ final class TransportContext: Sendable {
             state.fetches[ObjectIdentifier(fetch)] = fetch
             return true
         }
-        if isWanted { fetch.start(endpoint) }
+        if isWanted { fetch.start(endpoint) } else { fetch.finish() }
     }
 
     func unregister(_ fetch: SnapshotFetch) {
